@@ -6,14 +6,14 @@ import { addDeclarations } from './setup/declarations.mjs';
 import { withLock } from './setup/lock.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const say = (message) => process.stderr.write(`build: ${message}\n`);
+const log = (message) => process.stderr.write(`build: ${message}\n`);
 try {
-  await withLock(join(root, '.setup'), say, async (children) => {
+  await withLock(join(root, '.setup'), log, async (children) => {
     await build(root);
     await addDeclarations(root, children);
     linkCommand(root);
   });
 } catch (error) {
-  say(error instanceof Error ? error.message : String(error));
+  log(error instanceof Error ? error.message : String(error));
   process.exitCode = 1;
 }

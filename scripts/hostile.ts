@@ -71,12 +71,12 @@ class Watch {
   }
 
   async during(ms: number, tell: () => void = () => undefined): Promise<void> {
-    let toldMs = performance.now();
+    let loggedMs = performance.now();
     for (const endMs = performance.now() + ms; performance.now() < endMs; await sleep(LOOK_MS)) {
       this.look();
-      if (performance.now() - toldMs < TOLD_EVERY_MS) continue;
+      if (performance.now() - loggedMs < TOLD_EVERY_MS) continue;
       tell();
-      toldMs = performance.now();
+      loggedMs = performance.now();
     }
   }
 
@@ -105,7 +105,7 @@ async function fillLog(client: FlotillaClient): Promise<void> {
 }
 
 /** Starts the attacker process, and counts its attacks in `made`. */
-function attack(cluster: Cluster, made: Map<string, number>, underWay: Map<number, string>): ChildProcess {
+function attack(cluster: Cluster, made: Map<string, number>, inFlight: Map<number, string>): ChildProcess {
   const attacker = fork(
     fileURLToPath(new URL('hostile/attacker.ts', import.meta.url)),
     [values.seed, values.only, ...cluster.nodes.map(({ port }) => String(port))],
@@ -113,7 +113,7 @@ function attack(cluster: Cluster, made: Map<string, number>, underWay: Map<numbe
   );
   attacker.on('message', ({ lane, name, place }: { lane: number; name: string; place: number }) => {
     made.set(name, (made.get(name) ?? 0) + 1);
-    underWay.set(lane, `${name} on node ${place + 1}`);
+    inFlight.set(lane, `${name} on node ${place + 1}`);
   });
   return attacker;
 }
@@ -139,8 +139,8 @@ async function run(cluster: Cluster): Promise<void> {
   print({ seed: Number(values.seed), minutes, jemalloc: HAS_JEMALLOC, baselineMB: inMegabytes(baseline) });
 
   const made = new Map<string, number>();
-  const underWay = new Map<number, string>();
-  const attacker = attack(cluster, made, underWay);
+  const inFlight = new Map<number, string>();
+  const attacker = attack(cluster, made, inFlight);
   const state = (): Record<string, unknown> => ({
     acknowledged: producers.acknowledged.size,
     longestGapMs: Math.round(watch.longestGapMs),
@@ -151,10 +151,10 @@ async function run(cluster: Cluster): Promise<void> {
   try {
     await watch.during(minutes * 60_000, () => {
       assert.equal(attacker.exitCode, null, 'the attacker process exited early');
-      print({ ...state(), underWay: [...underWay.values()] });
+      print({ ...state(), inFlight: [...inFlight.values()] });
     });
   } catch (error) {
-    print({ breach: String(error), ...state(), underWay: [...underWay.values()] });
+    print({ breach: String(error), ...state(), inFlight: [...inFlight.values()] });
     throw error;
   } finally {
     attacker.kill();

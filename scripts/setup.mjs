@@ -24,25 +24,25 @@ export async function setup({ packagesOnly = false, declarations = false } = {})
     if (!packagesOnly) linkCommand(ROOT);
     return;
   }
-  await withLock(join(ROOT, '.setup'), say, async (children) => {
+  await withLock(join(ROOT, '.setup'), log, async (children) => {
     // The previous lock holder may already have done the work.
     const missing = installState(ROOT);
     if (missing !== undefined) {
-      say(`installing packages (${missing}) …`);
+      log(`installing packages (${missing}) …`);
       await install(ROOT, children);
     }
     const stale = needsBuild();
     if (stale !== undefined) {
-      say(`building (${stale}) …`);
+      log(`building (${stale}) …`);
       await build(ROOT);
     }
     if (needsDeclarations()) {
-      say('checking types and writing declarations …');
+      log('checking types and writing declarations …');
       await addDeclarations(ROOT, children);
     }
     if (!packagesOnly) linkCommand(ROOT);
   });
-  say('ready');
+  log('ready');
 }
 
 function checkNodeVersion() {
@@ -51,7 +51,7 @@ function checkNodeVersion() {
   throw new Error(`Flotilla requires Node.js 20.19 or later; found ${process.versions.node}`);
 }
 
-function say(message) {
+function log(message) {
   process.stderr.write(`setup: ${message}\n`);
 }
 
@@ -63,7 +63,7 @@ if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === realpathS
       declarations: process.argv.includes('--declarations'),
     });
   } catch (error) {
-    say(error instanceof Error ? error.message : String(error));
+    log(error instanceof Error ? error.message : String(error));
     process.exitCode = 1;
   }
 }

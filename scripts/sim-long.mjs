@@ -36,7 +36,7 @@ const beginMs = performance.now();
 const endMs = beginMs + minutes * 60_000;
 const total = { seeds: 0, steps: 0, violations: 0, figures: new Map() };
 let next = Number(values.from);
-let toldMs = beginMs;
+let loggedMs = beginMs;
 process.stdout.write(
   `starting at seed ${next}, ${values.steps} steps each, for ${minutes} minutes on ${availableParallelism()} cores\n`,
 );
@@ -79,8 +79,8 @@ function count({ steps, step, figures, message }) {
     total.violations++;
     process.stdout.write(`${message}\n\n`);
   }
-  if (performance.now() - toldMs < TOLD_EVERY_MS) return;
-  toldMs = performance.now();
+  if (performance.now() - loggedMs < TOLD_EVERY_MS) return;
+  loggedMs = performance.now();
   process.stderr.write(`${told()}\n`);
 }
 

@@ -132,14 +132,15 @@ async function deleteStream(client: FlotillaClient, stream: string): Promise<voi
 
 function measure(client: FlotillaClient, workload: Workload, plan: Plan, signal: AbortSignal): Promise<LoadResult> {
   const { unit } = workload;
-  return withProgress('preparing', async (say) => {
-    const onFilled = (events: number): void => say(`appended ${numberText(events)} of ${numberText(plan.events)}`);
+  return withProgress('preparing', async (setProgress) => {
+    const onFilled = (events: number): void =>
+      setProgress(`appended ${numberText(events)} of ${numberText(plan.events)}`);
     const operation = await workload.prepare(client, { ...plan, signal, onFilled });
     const load = { ...plan, signal, units: unit === 'events' ? plan.batch : 1 };
-    say('warming up');
+    setProgress('warming up');
     await runLoad(operation, { ...load, durationMs: Math.min(WARM_UP_MS_MAX, plan.durationMs / 3) });
     const onProgress = ({ perSecond, p50Ms, p99Ms }: LoadResult): void =>
-      say(`${numberText(perSecond)} ${unit}/s, p50 ${p50Ms} ms, p99 ${p99Ms} ms`);
+      setProgress(`${numberText(perSecond)} ${unit}/s, p50 ${p50Ms} ms, p99 ${p99Ms} ms`);
     return await runLoad(operation, { ...load, onProgress });
   });
 }

@@ -37,14 +37,14 @@ Examples:
     const settings = new Settings(command);
     const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to recover');
     const options = { dataDir: dataDirOf(settings), actor, from: fromOf(settings) };
-    const isMeant = settings.flag('yes-lose-events');
+    const isConfirmed = settings.flag('yes-lose-events');
     const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.js');
-    const read = isMeant ? recoverSurvivor : inspectSurvivor;
+    const read = isConfirmed ? recoverSurvivor : inspectSurvivor;
     const survivor = await withProgress('reading the log', () => read(options));
     await printResult(
       settings.flag('json')
-        ? { recovered: isMeant, ...survivor, streams: survivor.streams ?? null }
-        : isMeant
+        ? { recovered: isConfirmed, ...survivor, streams: survivor.streams ?? null }
+        : isConfirmed
           ? reportOf(survivor, options.dataDir)
           : warningOf(survivor, commandText('cluster recover', options)),
     );

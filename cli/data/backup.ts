@@ -39,9 +39,9 @@ export function backupCommand(): Command {
     const { backUp } = await import('../../src/offline/index.js');
     const stream = streamOf(settings);
     const run = await withReader(settings, (client) =>
-      withProgress('backing up', (say) => {
+      withProgress('backing up', (setProgress) => {
         const onProgress: BackupOptions['onProgress'] = ({ bytes, index, through }) =>
-          say(`backing up: ${sizeText(bytes)}, entry ${index} of ${through}`);
+          setProgress(`backing up: ${sizeText(bytes)}, entry ${index} of ${through}`);
         return backUp({ client, stream, directory, onProgress });
       }),
     );

@@ -67,8 +67,8 @@ async function verify(backup: string, settings: Settings): Promise<number> {
   warnOfOmissions(cluster);
   let exit: number = cluster !== undefined && cluster.missingStreams.length > 0 ? EXIT.failed : EXIT.success;
   for (const each of (await backupsIn(backup))?.map(({ path }) => path) ?? [backup]) {
-    const found = await withProgress('checking', (say) =>
-      verifyBackup(each, ({ bytes, of }) => say(`checking: ${sizeText(bytes)} of ${sizeText(of)}`)),
+    const found = await withProgress('checking', (setProgress) =>
+      verifyBackup(each, ({ bytes, of }) => setProgress(`checking: ${sizeText(bytes)} of ${sizeText(of)}`)),
     );
     warnIfStale(found.backup);
     const isWhole = found.damages.length === 0;
@@ -108,8 +108,8 @@ async function restoreStream(backupDirectory: string, stream: string, settings: 
   const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
   const { restoreInto } = await import('../../src/offline/index.js');
   const restored = await withClient(settings, (client) =>
-    withProgress('restoring', (say) => {
-      const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
+    withProgress('restoring', (setProgress) => {
+      const onProgress = (counter: number): void => setProgress(`restoring: event ${counter}`);
       return restoreInto({ client, backupDirectory, stream, replicas, point, erasures, onProgress });
     }),
   );
@@ -129,8 +129,8 @@ async function restore(backupDirectory: string, settings: Settings): Promise<voi
   const dataDir = dataDirOf(settings);
   const address = settings.checkedText('advertise', parseAddress);
   const { restoreFrom } = await import('../../src/offline/index.js');
-  const restored = await withProgress('restoring', (say) => {
-    const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
+  const restored = await withProgress('restoring', (setProgress) => {
+    const onProgress = (counter: number): void => setProgress(`restoring: event ${counter}`);
     return restoreFrom({ backupDirectory, dataDir, actor, address, point, erasures, onProgress });
   });
   warnOfOmissions(restored.cluster);

@@ -24,8 +24,8 @@ Examples:
     const found: Verification[] = [];
     for (const node of await selectedNodes(settings)) {
       const doing = `verifying actor ${node.actor}`;
-      const verified = withProgress(doing, (say) =>
-        verifyNode(node, ({ records }) => say(`${doing}, ${records} records`)),
+      const verified = withProgress(doing, (setProgress) =>
+        verifyNode(node, ({ records }) => setProgress(`${doing}, ${records} records`)),
       );
       found.push(await verified);
     }

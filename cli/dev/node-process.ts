@@ -3,7 +3,7 @@ import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, re
 import { dirname } from 'node:path';
 import { escapeControls, LIMITS } from '../../src/base/index.js';
 import { environmentName } from '../../src/node/config/index.js';
-import { askToStop, isWindows } from '../../src/platform/index.js';
+import { isWindows, requestShutdown } from '../../src/platform/index.js';
 import { type NodeLayout, serveArguments } from './layout.js';
 import { BLOCKED_PORTS } from './supervised-node.js';
 
@@ -64,7 +64,7 @@ export class NodeProcess {
 
   /** Shuts the node down, and kills it if that takes too long. */
   async stop(): Promise<void> {
-    if (!this.isEnding) askToStop(this.child);
+    if (!this.isEnding) requestShutdown(this.child);
     this.isEnding = true;
     const timer = setTimeout(() => this.kill(), STOP_TIMEOUT_MS);
     await this.exited;

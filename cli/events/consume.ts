@@ -173,7 +173,7 @@ export async function runConsume(client: FlotillaClient, job: ConsumeJob, output
 }
 
 function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' | 'onReconnect'> {
-  let told = false;
+  let hasWarned = false;
   return {
     onDropped: (count) => warn(`dropped ${count} non-durable events because the output is too slow`),
     onStarted: ({ confirmed }) => {
@@ -182,8 +182,8 @@ function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' |
     },
     onReconnect: (cause) => {
       // Warn only once, not for every attempt during a long outage.
-      if (!told && job.tail) warn(`the read was interrupted and will resume automatically: ${cause.message}`);
-      told = true;
+      if (!hasWarned && job.tail) warn(`the read was interrupted and will resume automatically: ${cause.message}`);
+      hasWarned = true;
     },
   };
 }

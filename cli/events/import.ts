@@ -54,7 +54,7 @@ export function importCommand(): Command {
     // Like `produce`, stay connected to the node that the user specified.
     const client = await openClient(settings, { followLeader: false });
     const target = settings.flag('dry-run') ? undefined : client;
-    process.exitCode = await withProgress('importing', (say) => new ImportRun(target, job, say).run());
+    process.exitCode = await withProgress('importing', (setProgress) => new ImportRun(target, job, setProgress).run());
     await client.close();
   });
 }
@@ -87,7 +87,7 @@ class ImportRun {
   private skipped = 0;
   private imported = 0;
 
-  constructor(client: FlotillaClient | undefined, job: ImportJob, say: (doing: string) => void) {
+  constructor(client: FlotillaClient | undefined, job: ImportJob, setProgress: (doing: string) => void) {
     this.client = client;
     this.job = job;
     this.calls = new LineAppender(
@@ -95,7 +95,7 @@ class ImportRun {
       (first, { length }) => {
         this.imported += length;
         this.learnIds(first, this.oldIds.splice(0, length));
-        say(`importing: ${this.imported} events`);
+        setProgress(`importing: ${this.imported} events`);
       },
     );
   }

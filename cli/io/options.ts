@@ -91,8 +91,8 @@ async function useContext(command: Command): Promise<void> {
   } catch (error) {
     return settings.reject('context', messageOf(error));
   }
-  const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
-  for (const [option, value] of said) settings.fromContext(option, value);
+  const applicable = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
+  for (const [option, value] of applicable) settings.fromContext(option, value);
   // The override check above read some flags. Reset the record, so that they can still be reported as unused.
   READ.set(command, new Set([...command.options.filter(({ long }) => long === '--context')]));
 }

@@ -179,7 +179,7 @@ const PERIOD_MS = 1000;
  */
 export async function withProgress<Result>(
   doing: string,
-  work: (say: (doing: string) => void) => Promise<Result>,
+  work: (setProgress: (doing: string) => void) => Promise<Result>,
 ): Promise<Result> {
   const { stderr } = process;
   if (stderr.isTTY !== true) return await work(() => undefined);

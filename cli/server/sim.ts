@@ -52,7 +52,7 @@ export async function simulate(
   const { addFigures, noFigures, SimulationFailure } = await import('../../src/sim/index.js');
   const total = noFigures();
   const beginMs = performance.now();
-  let toldMs = beginMs;
+  let loggedMs = beginMs;
   let ranSeeds = 0;
   let ranSteps = 0;
   let failures = 0;
@@ -77,8 +77,8 @@ export async function simulate(
     }
     ranSeeds++;
     // Report progress periodically during a long run.
-    if (seed === last || performance.now() - toldMs < PROGRESS_MS) continue;
-    toldMs = performance.now();
+    if (seed === last || performance.now() - loggedMs < PROGRESS_MS) continue;
+    loggedMs = performance.now();
     note(summary());
   }
   if (!json) await print(output, `${summary()}${failures > 0 ? `, ${failures} failed` : ''}\n${tableOf(total)}`);

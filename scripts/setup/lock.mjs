@@ -13,10 +13,10 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
  * over once they have all exited, so a killed setup never blocks the next one. A signal is forwarded to the children,
  * and raised again after the lock is released.
  */
-export async function withLock(folder, say, work) {
+export async function withLock(folder, log, work) {
   mkdirSync(folder, { recursive: true });
   const lock = join(folder, 'lock');
-  await acquire(lock, say);
+  await acquire(lock, log);
   const children = new OwnedChildren(lock);
   let received;
   const onSignal = (signal) => {
@@ -69,7 +69,7 @@ class OwnedChildren {
   }
 }
 
-async function acquire(lock, say) {
+async function acquire(lock, log) {
   // Create the lock with a hard link, so that it never exists without its owner's details.
   const mine = `${lock}.${process.pid}`;
   let told = false;
@@ -89,7 +89,7 @@ async function acquire(lock, say) {
       if (removeDead(lock)) continue;
     } else if (!told) {
       told = true;
-      say(
+      log(
         `waiting for another setup of this checkout (process ${owner.processes[0]?.pid} on ${owner.host}; ` +
           `lock: ${lock})`,
       );

@@ -30,8 +30,8 @@ export const ACCESS_LIMITS = {
   /** Calls in flight per API key or user, including its tokens: three quarters of the node's limit. */
   callsPerPrincipal: 3072,
   /** Unauthenticated logins in flight, per transport. Anyone can start one and never finish it. */
-  callsOfNobody: 48,
-  callsOfNobodyPerAddress: 32,
+  unauthenticatedCalls: 48,
+  unauthenticatedCallsPerAddress: 32,
   /** The timeout of a login. Most of the time is spent queued behind other logins. */
   logInMs: 30_000,
   /** Origins that --cors-origin may list. */

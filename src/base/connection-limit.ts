@@ -1,6 +1,6 @@
 export interface LimitedConnection {
   /** Whether any bytes have arrived. */
-  readonly hasSpoken: boolean;
+  readonly hasSentData: boolean;
   destroy(): void;
 }
 
@@ -57,7 +57,7 @@ export class ConnectionLimit<Connection extends LimitedConnection> {
     for (;;) {
       const longest = this.queues.reduce((one, other) => (other.size > one.size ? other : one));
       const [oldest] = longest;
-      if (longest !== this.silent || oldest?.hasSpoken !== true) return oldest;
+      if (longest !== this.silent || oldest?.hasSentData !== true) return oldest;
       this.silent.delete(oldest);
       this.greeted.add(oldest);
     }

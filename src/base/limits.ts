@@ -146,7 +146,7 @@ export const LIMITS = {
   /** The size of the non-durable events in one publish call. A single event may be larger. */
   publishedBytes: 1 * MiB,
   /** Non-durable events buffered for a node's listeners, and for each peer. The oldest are dropped first. */
-  unheardBytes: 8 * MiB,
+  listenerBufferBytes: 8 * MiB,
   /** The count and size of a consumer group's events that are delivered or waiting for a consumer. */
   groupEvents: 65_536,
   groupBytes: 16 * MiB,
@@ -235,7 +235,7 @@ export const LIMITS = {
   /** Request bytes per connection. Must exceed the largest message. */
   inboundBytesPerConnection: 32 * MiB,
   /** A handler gets no further messages while it has this much unprocessed input. */
-  handedOverBytes: 256 * KiB,
+  handlerBacklogBytes: 256 * KiB,
   /** The decompressed size of a request without events, including health and reflection requests. */
   inflatedBytes: 256 * KiB,
   /** The size of a health, reflection or login request. */
@@ -272,7 +272,7 @@ export const LIMITS = {
   tlsHandshakeMs: 5_000,
   tlsHandshakes: 512,
   /** How long the socket of an abandoned connection waits for the peer to close its side. */
-  connectionFarewellMs: 200,
+  connectionLingerMs: 200,
   /** Initial and maximum reconnect backoff. */
   reconnectBackoffMs: 50,
   reconnectBackoffMsMax: 500,
@@ -373,9 +373,9 @@ export const LIMITS = {
   /** Corruptions that `flotilla verify` reports per segment. */
   reportedDamages: 1000,
   /** How often a node checks whether its quarantined data still exists, and which streams depend on it. */
-  setAsideCheckMs: 2000,
+  quarantineCheckMs: 2000,
   /** The number of streams with quarantined data whose majority a node checks concurrently. */
-  setAsideStreamsAsked: 32,
+  quarantineConcurrentChecks: 32,
   /** Streams listed in one warning. */
   streamsInWarning: 10,
   /** Recent boot ids that a node keeps and sends to its peers. */

@@ -39,7 +39,7 @@ export function formatRateLimit({ action, amount, per, isGlobal }: RateLimit): s
 }
 
 /** A rate limit and the caller or callers that it applies to. */
-export interface Allotment {
+export interface ScopedRateLimit {
   /** Allotments with the same name share a bucket. */
   readonly name: string;
   readonly limit: RateLimit;
@@ -67,10 +67,14 @@ export class RateMeter {
    * Takes `cost` from all buckets or from none. On failure, returns the exhausted allotment and the retry delay. A cost
    * above a bucket's capacity is accepted if the bucket is full, and leaves it in debt. A negative cost is a refund.
    */
-  take(allotments: readonly Allotment[], cost: number, nowMs: number): { by: Allotment; waitMs: number } | undefined {
+  take(
+    limits: readonly ScopedRateLimit[],
+    cost: number,
+    nowMs: number,
+  ): { by: ScopedRateLimit; waitMs: number } | undefined {
     const taken: (readonly [name: string, bucket: Bucket])[] = [];
-    let refusal: { by: Allotment; waitMs: number } | undefined;
-    for (const by of allotments) {
+    let refusal: { by: ScopedRateLimit; waitMs: number } | undefined;
+    for (const by of limits) {
       const { amount, per } = by.limit;
       const name = `${by.name} ${formatRateLimit(by.limit)}`;
       const left = this.leftOf(name, by.limit, nowMs);

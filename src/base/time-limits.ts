@@ -28,7 +28,7 @@ export const TIME_LIMITS = {
    * Replaces `outcomeWaitMs` if the leader stepped down for lack of a quorum, because it is then unlikely to learn the
    * outcome.
    */
-  outcomeWaitUnheardMs: 250,
+  outcomeWaitNoQuorumMs: 250,
   /** A sealed segment without a reader is closed after this time. */
   sealedSegmentIdleMs: 5000,
   /** An unused replica closes its database and files after this time. */
@@ -50,7 +50,7 @@ export const TIME_LIMITS = {
   /** The timeout of a leadership transfer. */
   transferMs: 3000,
   /** How long a removed node's links stay open, so that it can learn of its removal. */
-  farewellMs: 1000,
+  removedLinkLingerMs: 1000,
   /** How long a new stream may take to get its initial settings before the outcome counts as unknown. */
   streamCreationMs: 10_000,
   /** How long the creation of a stream waits for the members to report their disk usage. */
@@ -70,12 +70,12 @@ export const TIME_LIMITS = {
   /** How long a node caches another node's report of a stream's leader. */
   leaderKnownMs: 500,
   /** While one replica does not respond, how often a node asks the other replicas for the stream's leader. */
-  leaderAskMs: 200,
+  leaderPollMs: 200,
   /**
    * After this time, a node accepts the other replicas' claim that an unresponsive replica is the leader. By then they
    * would have elected a new leader if it had failed.
    */
-  leaderDoubtMs: 800,
+  leaderHintDistrustMs: 800,
   /** The connect timeout for relaying a read, a producer or a consumer. */
   relayConnectMs: 1000,
   /** How long a request for a stream's details waits for the leader to report replica lag. */
@@ -107,7 +107,7 @@ export const TIME_LIMITS = {
   scrubDelayMs: 3000,
   scrubPauseMs: 600_000,
   /** How often a node requests each peer's wall-clock time. */
-  clockAskMs: 2000,
+  clockPollMs: 2000,
   /** How long a clock measurement stays valid. */
   clockReadingMs: 10_000,
   /** A measurement's error grows by this fraction of its age, which is far above real oscillator drift. */
@@ -120,7 +120,7 @@ export const TIME_LIMITS = {
   /** The longest time that an unconfirmed clock must run steadily before it may expire events or reset log time. */
   clockTrustMs: 3_600_000,
   /** Pending clock requests remembered per peer. */
-  clockQuestions: 8,
+  pendingClockRequests: 8,
   /** How long a client's call may take, retries included. */
   clientTimeoutMs: 30_000,
   /** How long a client tries to reach its first node before it fails with UNREACHABLE. */
@@ -163,7 +163,7 @@ export const TIME_LIMITS = {
   clientReadKeepaliveTimeMs: 300,
   clientReadKeepaliveTimeoutMs: 700,
   /** How long a leader waits for another node to accept non-durable events. */
-  hearingMs: 1_000,
+  nonDurableDeliveryMs: 1_000,
   /** How often a node writes to its status log. */
   statusIntervalMs: 1_000,
   /** A consumer group without consumers drops its buffered events after this time. */

@@ -29,7 +29,7 @@ export interface ClusterReconcilerOptions {
   readonly founding: Founding;
   readonly self: MemberReport;
   /** Whether every stream has removed this member from its Raft configuration. */
-  readonly isLetGo: (seat: NodeInstance) => Promise<boolean>;
+  readonly isRemovalComplete: (node: NodeInstance) => Promise<boolean>;
   /** Returns the other members that are currently connected to this node. */
   readonly others: () => readonly MemberReport[];
   /** The keys that this node has pinned for migrated members. */
@@ -54,10 +54,10 @@ export class ClusterReconciler extends LeaderLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { cluster, founding, self, isLetGo, logger } = this.options;
+    const { cluster, founding, self, isRemovalComplete, logger } = this.options;
     if ((await this.tryTransferLeadership()) || this.isLeaving) return 'later';
     const command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
-    if (command?.kind === 'member-left' && !(await isLetGo(command.content))) return 'later';
+    if (command?.kind === 'member-left' && !(await isRemovalComplete(command.content))) return 'later';
     if (command === undefined) return this.needsPolling ? 'later' : 'nothing';
     await cluster.group.execute(command);
     if (command.kind === 'member-address') {
@@ -107,8 +107,8 @@ export class ClusterReconciler extends LeaderLoop {
       ? availabilityOf(state.members).staying
       : successorsOf(state, CLUSTER_GROUP, self.actor);
     // Use the Raft configuration, not the cluster state, because a replacement node is not a voter yet.
-    const seats = group.members.successorsAmong(candidates);
-    return seats.filter((seat) => others().some((other) => sameInstance(other, seat)));
+    const nodes = group.members.successorsAmong(candidates);
+    return nodes.filter((node) => others().some((other) => sameInstance(other, node)));
   }
 
   /**
@@ -141,8 +141,8 @@ export function nextCommand(
     const { actor, instance, address } = moved;
     return clusterCommand('member-address', self, { actor, instance, address });
   }
-  const isNamed = (seat: NodeInstance): boolean =>
-    configurations.some((configuration) => configuration.members.some((each) => sameInstance(each, seat)));
+  const isNamed = (node: NodeInstance): boolean =>
+    configurations.some((configuration) => configuration.members.some((each) => sameInstance(each, node)));
   const gone = members.find((member) => member.isLeaving === true && !isNamed(member));
   if (gone !== undefined) return clusterCommand('member-left', self, { actor: gone.actor, instance: gone.instance });
   const version = commonVersion(members, reports);
@@ -154,6 +154,6 @@ export function nextCommand(
  * if any member is disconnected, because it may restart with a different version.
  */
 function commonVersion(members: readonly Member[], reports: readonly MemberReport[]): number {
-  const spoken = new Map(reports.map(({ actor, versions }) => [actor, versions.highest]));
-  return Math.min(...members.map(({ actor }) => spoken.get(actor) ?? 0));
+  const highestVersions = new Map(reports.map(({ actor, versions }) => [actor, versions.highest]));
+  return Math.min(...members.map(({ actor }) => highestVersions.get(actor) ?? 0));
 }

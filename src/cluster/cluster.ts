@@ -110,7 +110,7 @@ export class Cluster {
   }
 
   /** Returns the other members to which this node is not connected. */
-  unreachableBy(isLinked: (seat: NodeInstance) => boolean): ActorId[] {
+  unreachableBy(isLinked: (node: NodeInstance) => boolean): ActorId[] {
     const others = this.state.members.filter(({ actor }) => actor !== this.group.self);
     return others.filter((member) => !isLinked(member)).map(({ actor }) => actor);
   }
@@ -138,14 +138,14 @@ export class Cluster {
    * Removes a member. Leader only. Resolves when it is gone from the cluster state and all Raft configurations. Rejects
    * with INVALID_ARGUMENT if it is unknown or the last member, with OUTCOME_UNKNOWN on timeout, or like `execute`.
    */
-  async remove(seat: NodeInstance, balancing: Balancing = {}): Promise<void> {
-    await this.group.execute(clusterCommand('member-leaving', this.group.self, { ...seat, ...balancing }));
+  async remove(node: NodeInstance, balancing: Balancing = {}): Promise<void> {
+    await this.group.execute(clusterCommand('member-leaving', this.group.self, { ...node, ...balancing }));
     const late = new AbortController();
     const timer = this.clock.after(LIMITS.memberChangeMs, () => late.abort());
     try {
-      await (seat.actor === this.group.self ? this.selfHasLeft(late.signal) : this.hasLeft(seat, late.signal));
+      await (node.actor === this.group.self ? this.selfHasLeft(late.signal) : this.hasLeft(node, late.signal));
     } catch (cause) {
-      const message = `the removal of actor ${seat.actor} is still in progress; check "flotilla cluster status"`;
+      const message = `the removal of actor ${node.actor} is still in progress; check "flotilla cluster status"`;
       throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
     } finally {
       timer.cancel();
@@ -219,8 +219,8 @@ export class Cluster {
     await this.group.execute(clusterCommand('user-deleted', this.group.self, { name }));
   }
 
-  private async hasLeft(seat: NodeInstance, signal: AbortSignal): Promise<void> {
-    await this.until(() => !this.state.members.some((member) => sameInstance(member, seat)), signal);
+  private async hasLeft(node: NodeInstance, signal: AbortSignal): Promise<void> {
+    await this.until(() => !this.state.members.some((member) => sameInstance(member, node)), signal);
   }
 
   private async until(condition: () => boolean, signal: AbortSignal): Promise<void> {

@@ -9,7 +9,7 @@ export interface LeaderReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'>;
   /** Returns the Raft groups of this node's streams. */
   readonly groups: () => readonly StreamGroup[];
-  readonly isLinked: (seat: NodeInstance) => boolean;
+  readonly isLinked: (node: NodeInstance) => boolean;
 }
 
 /**

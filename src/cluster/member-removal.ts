@@ -8,9 +8,9 @@ import { isTrueInTime } from './reconciling-loop.js';
 type Replica = Pick<StreamGroup, 'self' | 'membership' | 'members' | 'confirmReadIndex'>;
 
 /** Whether any of these Raft groups may still need a node for its quorum, according to the local replicas. */
-export function isListedIn(groups: readonly Replica[], seat: NodeInstance): boolean {
+export function isListedIn(groups: readonly Replica[], node: NodeInstance): boolean {
   const names = (membership: Membership): boolean =>
-    isJoint(membership) || membership.members.some((member) => sameInstance(member, seat));
+    isJoint(membership) || membership.members.some((member) => sameInstance(member, node));
   // Also check the committed configuration, because the removal may not be committed yet.
   return groups.some(({ membership, members }) => names(membership) || names(members.committed));
 }
@@ -21,11 +21,11 @@ export function isListedIn(groups: readonly Replica[], seat: NodeInstance): bool
  */
 export async function isRemovalCommitted(
   groups: readonly Replica[],
-  seat: NodeInstance,
+  node: NodeInstance,
   clock: Clock,
 ): Promise<boolean> {
   const isIn = ({ self, membership }: Replica): boolean => membership.members.some(({ actor }) => actor === self);
-  const isRemovedLocally = (): boolean => groups.every(isIn) && !isListedIn(groups, seat);
+  const isRemovedLocally = (): boolean => groups.every(isIn) && !isListedIn(groups, node);
   // Check locally first, because the confirmation wakes every group and a move may take hours.
   if (!isRemovedLocally()) return false;
   return await isTrueInTime(clock, async () => {

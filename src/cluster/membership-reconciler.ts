@@ -20,14 +20,14 @@ export interface MembershipReconcilerOptions {
     readonly group: Pick<StreamGroup, 'members' | 'confirmReadIndex'>;
   };
   /** Whether the link to this exact instance is open. */
-  readonly isLinked: (seat: NodeInstance) => boolean;
+  readonly isLinked: (node: NodeInstance) => boolean;
   /** Shared by all Raft groups of this node. */
   readonly copying: CopyLimiter;
   /**
    * Whether a node has been removed from all Raft groups that it must leave before it leaves this one. Absent if there
    * are no such Raft groups.
    */
-  readonly isLetGo?: (seat: NodeInstance) => Promise<boolean>;
+  readonly isRemovalComplete?: (node: NodeInstance) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -80,18 +80,19 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
     // a timeout, because group 0 may stop replicating to this node after it has responded.
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
-    const letGo = await this.removableNodes();
+    const removable = await this.removableNodes();
     const { changes } = this;
     if (changes.length === 0 || group.members.ids.replaced.length > 0) return 'done';
     const next = changes.find(
       (change) =>
-        (change.to !== 'removed' || letGo.some((seat) => sameInstance(seat, change.seat))) && this.isPossible(change),
+        (change.to !== 'removed' || removable.some((node) => sameInstance(node, change.node))) &&
+        this.isPossible(change),
     );
     if (next === undefined) return 'later';
-    const { seat, to } = next;
+    const { node, to } = next;
     await group.members.change(
-      [{ actor: seat.actor, to }],
-      to === 'removed' ? [] : [group.members.ids.currentOn(seat)],
+      [{ actor: node.actor, to }],
+      to === 'removed' ? [] : [group.members.ids.currentOn(node)],
     );
     return 'done';
   }
@@ -110,9 +111,9 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
    * Adds a leaving member to group 0 again if it has lost its replica, because it needs one to transfer its streams.
    */
   private async readmitLeaving(actor: ActorId): Promise<void> {
-    const { group, cluster, isLetGo } = this.options;
+    const { group, cluster, isRemovalComplete } = this.options;
     const member = cluster.state.members.find((each) => each.actor === actor && each.isLeaving === true);
-    if (member === undefined || isLetGo === undefined || (await isLetGo(member))) return;
+    if (member === undefined || isRemovalComplete === undefined || (await isRemovalComplete(member))) return;
     if (isMember(group.membership, actor)) return;
     await group.members.change([{ actor, to: 'learner' }], [group.members.ids.currentOn(member)]);
   }
@@ -121,7 +122,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const { group, isLinked } = this.options;
     if (this.ended.aborted || group.role !== 'leader') return [];
     const { voters } = group.membership;
-    return this.places.filter((seat) => !voters.includes(seat.actor) && isLinked(seat)).map(({ actor }) => actor);
+    return this.places.filter((node) => !voters.includes(node.actor) && isLinked(node)).map(({ actor }) => actor);
   }
 
   get stalledTargets(): readonly ActorId[] {
@@ -145,11 +146,11 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
 
   /** Returns the nodes that are to be removed, except those that must first leave other Raft groups. */
   private async removableNodes(): Promise<readonly NodeInstance[]> {
-    const { isLetGo } = this.options;
-    const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
-    if (isLetGo === undefined) return seats;
-    const answers = await Promise.all(seats.map(isLetGo));
-    return seats.filter((_, at) => answers[at]);
+    const { isRemovalComplete } = this.options;
+    const nodes = this.changes.filter(({ to }) => to === 'removed').map(({ node }) => node);
+    if (isRemovalComplete === undefined) return nodes;
+    const answers = await Promise.all(nodes.map(isRemovalComplete));
+    return nodes.filter((_, at) => answers[at]);
   }
 
   /** The members on which the stream is placed. Empty for a Raft group that is on every member. */
@@ -167,36 +168,36 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /** Whether the change is allowed now. Majorities of both the old and new voters must be reachable to commit it. */
-  private isPossible({ seat, to }: ConfigurationChange): boolean {
+  private isPossible({ node, to }: ConfigurationChange): boolean {
     const { group, isLinked } = this.options;
     const { membership, self } = group;
-    if (to === 'removed' ? !this.mayLeave(seat) : !this.mayJoin(seat)) return false;
+    if (to === 'removed' ? !this.mayLeave(node) : !this.mayJoin(node)) return false;
     const isThere = (actor: ActorId): boolean =>
       actor === self || membership.members.some((each) => each.actor === actor && isLinked(each));
-    return isQuorum(changeConfiguration(membership, [{ actor: seat.actor, to }]), isThere);
+    return isQuorum(changeConfiguration(membership, [{ actor: node.actor, to }]), isThere);
   }
 
   /**
    * A node joins group 0 before any other Raft group and leaves it last, because the leader of any group needs the
    * cluster state.
    */
-  private mayJoin(seat: NodeInstance): boolean {
+  private mayJoin(node: NodeInstance): boolean {
     const { cluster, group } = this.options;
     return (
-      group.id === CLUSTER_GROUP || cluster.group.members.committed.members.some((each) => sameInstance(each, seat))
+      group.id === CLUSTER_GROUP || cluster.group.members.committed.members.some((each) => sameInstance(each, node))
     );
   }
 
-  private mayLeave(seat: NodeInstance): boolean {
+  private mayLeave(node: NodeInstance): boolean {
     const { group, cluster } = this.options;
     const { voters } = group.membership;
     // The last voter stays until another one has caught up.
-    if (voters.every((actor) => actor === seat.actor)) return false;
+    if (voters.every((actor) => actor === node.actor)) return false;
     // A node that has been replaced never returns, so its removal does not wait for successors.
-    const isThere = cluster.state.members.some((member) => sameInstance(member, seat));
-    if (isThere && this.successorsOf(seat).some(({ actor }) => !voters.includes(actor))) return false;
+    const isThere = cluster.state.members.some((member) => sameInstance(member, node));
+    if (isThere && this.successorsOf(node).some(({ actor }) => !voters.includes(actor))) return false;
     // Another leader must remove this node from group 0, since it might never learn that its removal committed.
-    return group.id !== CLUSTER_GROUP || seat.actor !== group.self;
+    return group.id !== CLUSTER_GROUP || node.actor !== group.self;
   }
 
   /**
@@ -208,7 +209,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const { places } = this;
     if (places.length > 0) return places;
     const { voters } = group.membership;
-    const isUp = (seat: NodeInstance): boolean => seat.actor === group.self || isLinked(seat);
+    const isUp = (node: NodeInstance): boolean => node.actor === group.self || isLinked(node);
     if (voters.length > FAULT_TOLERANT_VOTERS || !voters.includes(leaving.actor) || !isUp(leaving)) return [];
     return cluster.state.members.filter(
       (member) => member.isLeaving !== true && isUp(member) && !group.members.isStalled(member.actor),
@@ -218,7 +219,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
 
 /** A node's new role in a Raft configuration. */
 export interface ConfigurationChange {
-  readonly seat: NodeInstance;
+  readonly node: NodeInstance;
   readonly to: 'learner' | 'removed';
 }
 
@@ -237,12 +238,12 @@ export function changesOf(membership: Membership, state: ClusterState, group: Gr
     ({ actor, isLeaving }) => isLeaving !== true && (stream === undefined || isHeldBy(stream, actor)),
   );
   const removed = membership.members
-    .filter((seat) => !wanted.some((member) => sameInstance(member, seat)))
-    .map((seat) => ({ seat, to: 'removed' }) as const);
-  const isReplaced = ({ seat }: ConfigurationChange): boolean => !members.some((member) => sameInstance(member, seat));
+    .filter((node) => !wanted.some((member) => sameInstance(member, node)))
+    .map((node) => ({ node, to: 'removed' }) as const);
+  const isReplaced = ({ node }: ConfigurationChange): boolean => !members.some((member) => sameInstance(member, node));
   const hasCapacity = membership.learners.length < LIMITS.learners;
   const added = wanted
-    .filter(({ actor }) => hasCapacity && !membership.members.some((seat) => seat.actor === actor))
-    .map(({ actor, instance }) => ({ seat: { actor, instance }, to: 'learner' }) as const);
+    .filter(({ actor }) => hasCapacity && !membership.members.some((node) => node.actor === actor))
+    .map(({ actor, instance }) => ({ node: { actor, instance }, to: 'learner' }) as const);
   return [...removed.filter(isReplaced), ...removed.filter((change) => !isReplaced(change)), ...added];
 }

@@ -11,7 +11,7 @@ interface Folder {
   readonly groups: readonly GroupId[] | undefined;
 }
 
-export interface SetAsideWatchOptions extends ReconcilingLoopOptions {
+export interface QuarantineMonitorOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
   readonly folders: () => Promise<readonly Folder[]>;
   /** Whether a majority of the stream's replicas confirms a leader. */
@@ -28,12 +28,12 @@ const GUIDE = 'see "Quarantined data" in docs/operations/recovery.md';
 export class QuarantineMonitor extends ReconcilingLoop {
   /** One warning per quarantine directory. */
   warnings: readonly string[] = [];
-  private readonly options: SetAsideWatchOptions;
+  private readonly options: QuarantineMonitorOptions;
   /** Raft groups with a confirmed majority. They are not checked again, because each check wakes them. */
   private readonly confirmed = new Set<GroupId>();
-  private readonly asking = new Semaphore(LIMITS.setAsideStreamsAsked);
+  private readonly asking = new Semaphore(LIMITS.quarantineConcurrentChecks);
 
-  constructor(options: SetAsideWatchOptions) {
+  constructor(options: QuarantineMonitorOptions) {
     super(options);
     this.options = options;
   }
@@ -47,7 +47,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
   }
 
   protected override get retryMs(): number {
-    return LIMITS.setAsideCheckMs;
+    return LIMITS.quarantineCheckMs;
   }
 
   protected override async step(): Promise<StepOutcome> {

@@ -19,9 +19,9 @@ export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
   /** Stops a replica before it is deleted from disk. */
   readonly end: (group: GroupId) => void;
   /** Whether this node is the stream's leader or still hears from one. */
-  readonly takesPart: (group: GroupId) => boolean;
+  readonly isReplicaInUse: (group: GroupId) => boolean;
   /** Whether another replica confirms that the stream's committed configuration no longer lists this node. */
-  readonly isLetGo: (stream: CatalogueEntry) => Promise<boolean>;
+  readonly canDelete: (stream: CatalogueEntry) => Promise<boolean>;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -41,7 +41,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { cluster, storage, isLetGo, begin, onFatal } = this.options;
+    const { cluster, storage, canDelete, begin, onFatal } = this.options;
     try {
       const kept = [...storage.groups(), ...storage.retiredGroups(), ...(storage.quarantine?.notes.keys() ?? [])];
       for (const group of deletedGroups(cluster.state, kept)) await this.remove(group);
@@ -51,10 +51,10 @@ export class ReplicaReconciler extends ReconcilingLoop {
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // Catch up first, so that a stale catalogue cannot recreate a deleted stream.
       await cluster.group.confirmReadIndex();
-      const made = await Promise.allSettled(this.missing.map((entry) => this.create(entry)));
+      const created = await Promise.allSettled(this.missing.map((entry) => this.create(entry)));
       // Do this even if creating a replica failed, because it frees disk space.
-      for (const entry of this.abandoned) if (await isLetGo(entry)) await this.retire(entry.group);
-      for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
+      for (const entry of this.abandoned) if (await canDelete(entry)) await this.retire(entry.group);
+      for (const outcome of created) if (outcome.status === 'rejected') throw outcome.reason;
       return this.movedAway.length === 0 ? 'done' : 'later';
     } catch (error) {
       if (error instanceof FlotillaError) throw error;
@@ -95,7 +95,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
 
   /** The moved replicas that no longer participate in their Raft group, and may be ready for deletion. */
   private get abandoned(): readonly CatalogueEntry[] {
-    return this.movedAway.filter(({ group }) => !this.options.takesPart(group));
+    return this.movedAway.filter(({ group }) => !this.options.isReplicaInUse(group));
   }
 
   private async create({ group, incarnation, placement }: CatalogueEntry): Promise<void> {
@@ -141,6 +141,6 @@ export function deletedGroups(state: ClusterState, stored: readonly GroupId[]): 
 /** Returns the initial membership of a new replica. Replicas other than the founders learn it from the log. */
 function membershipFor(self: NodeInstance, placement: CatalogueEntry['placement']): Membership {
   const { founders = [], later = [] } = placement ?? {};
-  if (later.includes(self.actor) || !founders.some((seat) => sameInstance(seat, self))) return NO_MEMBERS;
+  if (later.includes(self.actor) || !founders.some((node) => sameInstance(node, self))) return NO_MEMBERS;
   return { voters: founders.map(({ actor }) => actor), outgoing: [], learners: [], members: founders };
 }

@@ -66,12 +66,12 @@ export interface ReconcilingOptions {
   readonly founding: { readonly clusterId: string; readonly members: readonly Member[] };
   readonly links: {
     /** Whether the link to this exact instance is open. */
-    isLinkedWith(seat: NodeInstance): boolean;
+    isLinkedWith(node: NodeInstance): boolean;
     /** Returns the addresses and versions that the connected peers report. */
     callers(): readonly MemberReport[];
     pins?(): KeyPins;
-    /** Calls {@link Replication.hasLetGo} on another member. May be absent if every stream is on every node. */
-    hasLetGo?(actor: ActorId, seat: NodeInstance, group?: GroupId): Promise<boolean>;
+    /** Calls {@link Replication.confirmsRemoval} on another member. May be absent if every stream is on every node. */
+    confirmsRemoval?(actor: ActorId, node: NodeInstance, group?: GroupId): Promise<boolean>;
   };
   /** How long a member may be unreachable before its replicas are moved. If absent, they never are. */
   readonly replaceAfterMs?: number | undefined;
@@ -185,22 +185,22 @@ export class Replication {
   }
 
   /**
-   * Whether this node has all of its assigned replicas, they are up to date, and none of them lists `seat`. If `only`
+   * Whether this node has all of its assigned replicas, they are up to date, and none of them lists `node`. If `only`
    * is set, checks only that Raft group.
    */
-  async hasLetGo(seat: NodeInstance, only?: GroupId): Promise<boolean> {
+  async confirmsRemoval(node: NodeInstance, only?: GroupId): Promise<boolean> {
     // Skip this for a single group, or two nodes that query each other could deadlock.
     if (only === undefined) await this.catchUp();
     const { cluster, streams } = this;
     const { self, clock } = this.options;
     const concerned =
       only === undefined
-        ? this.streamsNaming(seat).filter(({ restoredBy }) => restoredBy === undefined)
+        ? this.streamsNaming(node).filter(({ restoredBy }) => restoredBy === undefined)
         : cluster.state.streams.filter(({ group }) => group === only);
     const asked = concerned.filter((entry) => isHeldBy(entry, self.actor));
     const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
     const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
-    return isHere && (await isRemovalCommitted(groups, seat, clock));
+    return isHere && (await isRemovalCommitted(groups, node, clock));
   }
 
   /** Whether a majority of the stream's replicas confirms a leader. May reject instead of returning false. */
@@ -212,7 +212,7 @@ export class Replication {
     const holder = this.cluster.state.members.find(
       (member) => member.actor !== self.actor && isHeldBy(entry, member.actor) && links.isLinkedWith(member),
     );
-    return holder !== undefined && (await links.hasLetGo?.(holder.actor, self, entry.group)) === true;
+    return holder !== undefined && (await links.confirmsRemoval?.(holder.actor, self, entry.group)) === true;
   }
 
   /**
@@ -223,7 +223,7 @@ export class Replication {
     return this.cluster.state.streams.filter((entry) => mayListMember(entry, actor));
   }
 
-  private takesPart(group: GroupId): boolean {
+  private isReplicaInUse(group: GroupId): boolean {
     const replica = this.streams.get(group)?.group;
     // A diverged replica may hold the only copy of acknowledged events, so it is never retired.
     return replica !== undefined && (replica.members.isParticipating || replica.divergence !== undefined);
@@ -240,39 +240,43 @@ export class Replication {
     if (holder === undefined || here === undefined) return false;
     const { index, checksum } = here.tail;
     const { self, clock } = this.options;
-    const isLetGo = await isTrueInTime(clock, async () => (await links.hasLetGo?.(holder.actor, self, group)) === true);
+    const isRemoved = await isTrueInTime(
+      clock,
+      async () => (await links.confirmsRemoval?.(holder.actor, self, group)) === true,
+    );
     // Recheck locally, because the stream may have moved back here and this replica may have acknowledged records.
-    return isLetGo && here.tail.index === index && here.tail.checksum === checksum && !this.takesPart(group);
+    return isRemoved && here.tail.index === index && here.tail.checksum === checksum && !this.isReplicaInUse(group);
   }
 
   /**
    * Whether the streams have removed a node. A leaving node stays in group 0 until no stream needs it. A replaced node
    * never returns, so its successor must not wait for a stream that lost its majority along with it.
    */
-  private async isRemovedFromStreams(seat: NodeInstance, options: ReconcilingOptions): Promise<boolean> {
+  private async isRemovedFromStreams(node: NodeInstance, options: ReconcilingOptions): Promise<boolean> {
     const { clock } = this.options;
-    const groups = this.streamsNaming(seat).flatMap(({ group }) => this.streams.get(group)?.group ?? []);
-    if (!this.cluster.state.members.some((member) => sameInstance(member, seat)))
+    const groups = this.streamsNaming(node).flatMap(({ group }) => this.streams.get(group)?.group ?? []);
+    if (!this.cluster.state.members.some((member) => sameInstance(member, node)))
       return await isRemovalCommitted(
         groups.filter(({ id }) => id === DEFAULT_GROUP),
-        seat,
+        node,
         clock,
       );
-    if (isListedIn(groups, seat)) return false;
-    return (await this.isRemovedFromRemoteStreams(seat, options)) && (await this.hasLetGo(seat));
+    if (isListedIn(groups, node)) return false;
+    return (await this.isRemovedFromRemoteStreams(node, options)) && (await this.confirmsRemoval(node));
   }
 
   /** Checks the streams that have no replica on this node, by asking a member that has a replica. */
-  private async isRemovedFromRemoteStreams(seat: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
+  private async isRemovedFromRemoteStreams(node: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;
     const asked = new Set<ActorId>();
-    for (const entry of this.streamsNaming(seat)) {
+    for (const entry of this.streamsNaming(node)) {
       const holders = members.filter(({ actor, isLeaving }) => isLeaving !== true && isHeldBy(entry, actor));
       if (holders.some(({ actor }) => actor === self.actor || asked.has(actor))) continue;
       const holder = holders.find((member) => links.isLinkedWith(member));
       if (holder === undefined) return false;
-      if (!(await isTrueInTime(clock, async () => (await links.hasLetGo?.(holder.actor, seat)) === true))) return false;
+      if (!(await isTrueInTime(clock, async () => (await links.confirmsRemoval?.(holder.actor, node)) === true)))
+        return false;
       asked.add(holder.actor);
     }
     return true;
@@ -293,10 +297,10 @@ export class Replication {
     const { founding, links, replaceAfterMs, logger } = options;
     const { cluster, streams } = this;
     const { self, clock, storage, onFatal } = this.options;
-    const isLinked = (seat: NodeInstance): boolean => links.isLinkedWith(seat);
+    const isLinked = (node: NodeInstance): boolean => links.isLinkedWith(node);
     const shared = { cluster, clock, logger, copying: new CopyLimiter(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
-    const isLetGo = (seat: NodeInstance): Promise<boolean> => this.isRemovedFromStreams(seat, options);
+    const isRemovalComplete = (node: NodeInstance): Promise<boolean> => this.isRemovedFromStreams(node, options);
     const founded = groups()
       .filter(({ id }) => id === DEFAULT_GROUP)
       .map(({ id, incarnation }) => ({ name: DEFAULT_STREAM, group: id, incarnation }));
@@ -308,7 +312,7 @@ export class Replication {
         founding: { ...founding, streams: founded },
         others: () => links.callers(),
         pins: () => links.pins?.() ?? {},
-        isLetGo,
+        isRemovalComplete,
       }),
       away: new UnreachableMemberReconciler({ ...shared, replaceAfterMs }),
       replicas: new ReplicaReconciler({
@@ -317,8 +321,8 @@ export class Replication {
         storage,
         begin: (group) => this.begin(group),
         end: (group) => this.end(group),
-        takesPart: (group) => this.takesPart(group),
-        isLetGo: (entry) => this.isDispensable(entry, links),
+        isReplicaInUse: (group) => this.isReplicaInUse(group),
+        canDelete: (entry) => this.isDispensable(entry, links),
         onFatal,
       }),
       leaders: new LeaderReconciler({ ...shared, self, groups }),
@@ -329,7 +333,9 @@ export class Replication {
         peers: () => links.callers().map(({ actor }) => actor),
         onFatal,
       }),
-      memberships: new Map([[CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, isLetGo })]]),
+      memberships: new Map([
+        [CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, isRemovalComplete })],
+      ]),
       membershipOf: (group) => new MembershipReconciler({ ...shared, group }),
     };
   }

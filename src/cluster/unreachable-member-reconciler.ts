@@ -5,7 +5,7 @@ import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './rec
 
 export interface AwayReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Cluster;
-  readonly isLinked: (seat: NodeInstance) => boolean;
+  readonly isLinked: (node: NodeInstance) => boolean;
   /** How long a member may be unreachable before its replicas are moved. If undefined, they never are. */
   readonly replaceAfterMs: number | undefined;
 }
@@ -35,18 +35,18 @@ export class UnreachableMemberReconciler extends LeaderLoop {
     const { cluster, isLinked, replaceAfterMs = Number.POSITIVE_INFINITY, clock, logger } = this.options;
     const { self, term } = cluster.group;
     const members = cluster.state.members.filter(({ isLeaving }) => isLeaving !== true);
-    const awaitsSomebody = cluster.state.awaited !== undefined || members.some(({ isAway }) => isAway);
-    if (replaceAfterMs === Number.POSITIVE_INFINITY && !awaitsSomebody) return 'nothing';
+    const awaitsMember = cluster.state.awaited !== undefined || members.some(({ isAway }) => isAway);
+    if (replaceAfterMs === Number.POSITIVE_INFINITY && !awaitsMember) return 'nothing';
     const nowMs = clock.nowMs();
     // This node itself may have been marked as away before it became the leader.
-    const isThere = (member: NodeInstance): boolean => member.actor === self || isLinked(member);
+    const isReachable = (member: NodeInstance): boolean => member.actor === self || isLinked(member);
     const before = this.seen.term === term ? this.seen.linkedMs : new Map<string, number>();
     const linkedMs = new Map(
-      members.map((member) => [member.instance, isThere(member) ? nowMs : (before.get(member.instance) ?? nowMs)]),
+      members.map((member) => [member.instance, isReachable(member) ? nowMs : (before.get(member.instance) ?? nowMs)]),
     );
     this.seen = { term, linkedMs };
     const changed = members.find((member) =>
-      member.isAway ? isThere(member) : nowMs - (linkedMs.get(member.instance) ?? nowMs) >= replaceAfterMs,
+      member.isAway ? isReachable(member) : nowMs - (linkedMs.get(member.instance) ?? nowMs) >= replaceAfterMs,
     );
     if (changed === undefined) return await this.resumeBalancing();
     const { actor, instance, isAway: wasAway = false } = changed;

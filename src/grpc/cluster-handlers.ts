@@ -1,5 +1,5 @@
 import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
-import type { AskNode, ClusterUseCases, NodeRole } from '../service/index.js';
+import type { ClusterUseCases, FetchNodeStatus, NodeRole } from '../service/index.js';
 import { proto, SUPPORTED_VERSIONS } from '../wire/index.js';
 
 /** How long an unresponsive node may delay the cluster status. */
@@ -54,9 +54,9 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
 }
 
 /** Requests another node's status. Concurrent requests share a call, because each call opens a connection. */
-export function remoteStatusOver(security: ChannelSecurity | undefined): AskNode {
+export function remoteStatusOver(security: ChannelSecurity | undefined): FetchNodeStatus {
   const ask = fetchStatusOver(security);
-  const inFlight = new Map<number, ReturnType<AskNode>>();
+  const inFlight = new Map<number, ReturnType<FetchNodeStatus>>();
   return (member) => {
     const answer = inFlight.get(member.actor) ?? ask(member).finally(() => inFlight.delete(member.actor));
     inFlight.set(member.actor, answer);
@@ -65,7 +65,7 @@ export function remoteStatusOver(security: ChannelSecurity | undefined): AskNode
 }
 
 const fetchStatusOver =
-  (security: ChannelSecurity | undefined): AskNode =>
+  (security: ChannelSecurity | undefined): FetchNodeStatus =>
   async ({ actor, address }) => {
     const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
     try {

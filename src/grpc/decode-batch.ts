@@ -87,9 +87,9 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
     const taken = checkBatch(contentFromProto(request), limits.event);
     return { ...request, events: [], packed: undefined, taken };
   } catch (error) {
-    const told = error instanceof FlotillaError ? rejectedBatch(path, plain, error) : undefined;
-    if (told === undefined) throw error;
-    return told;
+    const rejection = error instanceof FlotillaError ? rejectedBatch(path, plain, error) : undefined;
+    if (rejection === undefined) throw error;
+    return rejection;
   }
 }
 

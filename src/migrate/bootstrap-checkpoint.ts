@@ -18,7 +18,7 @@ export function bootstrapCheckpoint(clusterId: string, legacy: Membership, incar
   const members = legacyMembersOf(legacy);
   // A joint configuration also lists the voters that were being removed.
   const stays = ({ actor }: Member): boolean => voters.includes(actor) || learners.includes(actor);
-  const seats = members.filter(stays).map(({ actor, instance }) => ({ actor, instance }));
+  const instances = members.filter(stays).map(({ actor, instance }) => ({ actor, instance }));
   const founding = {
     clusterId,
     members: members.map((member) => (stays(member) ? member : { ...member, isLeaving: true as const })),
@@ -29,7 +29,7 @@ export function bootstrapCheckpoint(clusterId: string, legacy: Membership, incar
   return {
     incarnation: incarnationOf(clusterId, CLUSTER_GROUP_NAME),
     before: { ...EMPTY_LOG_TAIL, index: machine.appliedIndex, term: BOOTSTRAP_TERM },
-    membership: { voters, outgoing: [], learners, members: seats },
+    membership: { voters, outgoing: [], learners, members: instances },
     membershipIndex: logIndex(1),
     state: machine.encode(),
   };

@@ -9,6 +9,6 @@ export function legacyMembersOf({ members }: Membership): Member[] {
   return members.filter(hasAddress).map(({ actor, instance, address }) => ({ actor, instance, address }));
 }
 
-function hasAddress(seat: NodeInstance): seat is Member {
-  return 'address' in seat;
+function hasAddress(entry: NodeInstance): entry is Member {
+  return 'address' in entry;
 }

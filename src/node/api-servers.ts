@@ -196,7 +196,7 @@ function serviceOf(
     metrics,
     space,
     storage,
-    askNode: remoteStatusOver(parts.channel),
+    fetchNodeStatus: remoteStatusOver(parts.channel),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
     reading: new ReadResources(threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },

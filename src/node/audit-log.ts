@@ -44,8 +44,8 @@ export class AuditLog {
 
   private shouldLog(kind: string): boolean {
     const nowMs = performance.now();
-    const toldMs = this.lastLoggedMs.get(kind);
-    if (toldMs !== undefined && nowMs - toldMs < REPEAT_INTERVAL_MS) return false;
+    const loggedMs = this.lastLoggedMs.get(kind);
+    if (loggedMs !== undefined && nowMs - loggedMs < REPEAT_INTERVAL_MS) return false;
     if (this.lastLoggedMs.size >= LIMITS.rememberedRefusals) this.lastLoggedMs.clear();
     this.lastLoggedMs.set(kind, nowMs);
     return true;

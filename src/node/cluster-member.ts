@@ -67,7 +67,7 @@ export class ClusterMember {
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
   private readonly bootstrap: ClusterBootstrap;
-  setAside: QuarantineMonitor | undefined;
+  quarantineMonitor: QuarantineMonitor | undefined;
   private unlinkTimer: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
   private readonly erasureListeners: OnErased[] = [];
@@ -194,7 +194,7 @@ export class ClusterMember {
       ...this.ignoredPeers,
       ...this.quarantined.warnings,
       ...this.leaderlessStreams,
-      ...(this.setAside?.warnings ?? []),
+      ...(this.quarantineMonitor?.warnings ?? []),
     ];
   }
 
@@ -276,8 +276,8 @@ export class ClusterMember {
     );
   }
 
-  /** `hasLetGo` queries another member. See `Replication.hasLetGo`. */
-  start(hasLetGo: (actor: ActorId, seat: NodeInstance, group?: GroupId) => Promise<boolean>): void {
+  /** `confirmsRemoval` queries another member. See `Replication.confirmsRemoval`. */
+  start(confirmsRemoval: (actor: ActorId, node: NodeInstance, group?: GroupId) => Promise<boolean>): void {
     const { logging, metrics, config, founded, self } = this.options;
     const { storage, space, directory } = this.options.data;
     const { replication, links, members, stream } = this;
@@ -285,10 +285,10 @@ export class ClusterMember {
     collectMemberMetrics(this, space, metrics, config.measuredStreams);
     logIgnoredRetention(stream, config.retention, logger);
     for (const warning of this.ignoredPeers) logger.warn({}, warning);
-    const seat = members.find(({ instance }) => instance === self.instance);
-    if (seat !== undefined && seat.address !== self.address) {
+    const registered = members.find(({ instance }) => instance === self.instance);
+    if (registered !== undefined && registered.address !== self.address) {
       const message = "this node's address changed; notifying the other members";
-      logger.info({ address: self.address, known: seat.address }, message);
+      logger.info({ address: self.address, known: registered.address }, message);
     }
     this.follow(replication.cluster.state);
     // Registered first, so that links to a new member exist before any Raft configuration lists it.
@@ -302,7 +302,7 @@ export class ClusterMember {
       isLinkedWith: (other: NodeInstance) => links.isLinkedWith(other),
       callers: () => links.callers(),
       pins: () => this.bootstrap.keys.pins,
-      hasLetGo,
+      confirmsRemoval,
     };
     replication.reconcile({
       founding: { clusterId: founded.clusterId, members },
@@ -311,22 +311,22 @@ export class ClusterMember {
       logger: peerLogger,
     });
     this.discovery.start();
-    this.setAside = new QuarantineMonitor({
+    this.quarantineMonitor = new QuarantineMonitor({
       cluster: replication.cluster,
       folders: () => listQuarantineDirectories(directory.path, directory.disk),
       hasMajority: (entry) => replication.hasMajority(entry, peers),
       clock: this.options.environment.clock,
       logger: logging.logger('storage'),
     });
-    this.setAside.start();
-    storage.quarantine.listen({ gone: (group) => this.setAside?.recheck(group) });
+    this.quarantineMonitor.start();
+    storage.quarantine.listen({ gone: (group) => this.quarantineMonitor?.recheck(group) });
   }
 
   stop(): void {
     this.replication.stop();
     this.bootstrap.stop();
     this.discovery.stop();
-    this.setAside?.stop();
+    this.quarantineMonitor?.stop();
     clearTimeout(this.unlinkTimer);
   }
 
@@ -347,15 +347,15 @@ export class ClusterMember {
     directory.updateMembers(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
     if (!known.hasSelf) return;
     clearTimeout(this.unlinkTimer);
-    this.unlinkTimer = setTimeout(() => links.setMembers(known.members), LIMITS.farewellMs).unref();
+    this.unlinkTimer = setTimeout(() => links.setMembers(known.members), LIMITS.removedLinkLingerMs).unref();
   }
 }
 
 /** The members known at the last shutdown or, failing that, from cluster formation. */
 function initialMembers({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
   const { cluster: noted } = data.directory.known;
-  const told = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
-  return told.members.length === 0 ? { ...told, members: [self] } : told;
+  const initial = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
+  return initial.members.length === 0 ? { ...initial, members: [self] } : initial;
 }
 
 /** Combines several listeners into one function that calls them in order. */
@@ -427,6 +427,6 @@ function createReplication(
  */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
-  const { votes, isReplaying, isParticipating: takesPart } = replica.group.members;
-  return replica.group.role === 'leader' || (votes && !isReplaying && (takesPart || isHeldBy(entry, self)));
+  const { votes, isReplaying, isParticipating: isReplicaInUse } = replica.group.members;
+  return replica.group.role === 'leader' || (votes && !isReplaying && (isReplicaInUse || isHeldBy(entry, self)));
 }

@@ -10,10 +10,10 @@ export class KnownCluster {
   vouchers: readonly Voucher[];
   private readonly self: Member;
 
-  constructor(self: Member, told: Pick<KnownCluster, 'members' | 'vouchers'>) {
+  constructor(self: Member, initial: Pick<KnownCluster, 'members' | 'vouchers'>) {
     this.self = self;
-    this.members = told.members;
-    this.vouchers = told.vouchers;
+    this.members = initial.members;
+    this.vouchers = initial.vouchers;
   }
 
   /** Whether this node is among the known members. */

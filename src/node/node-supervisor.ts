@@ -286,9 +286,9 @@ export class NodeSupervisor {
 
   private async quarantineData(why: FlotillaError): Promise<void> {
     const { directory, metrics, logging } = this.parts;
-    const aside = await directory.resync(why);
+    const quarantinePath = await directory.resync(why);
     metrics.newBeginnings.inc();
-    logResync(logging, why.message, aside);
+    logResync(logging, why.message, quarantinePath);
   }
 }
 
@@ -297,8 +297,8 @@ function requiresResync({ code }: FlotillaError, { identity }: NodeDirectory): b
   return code === 'DATA_LOSS' || (code === 'FOREIGN_NODE' && identity.clusterId === undefined);
 }
 
-function logResync(logging: Logging, reason: string, aside: string | undefined): void {
-  const fields = { reason, ...(aside === undefined ? {} : { setAside: aside }) };
+function logResync(logging: Logging, reason: string, quarantinePath: string | undefined): void {
+  const fields = { reason, ...(quarantinePath === undefined ? {} : { setAside: quarantinePath }) };
   const message =
     "this node's data is unreliable; quarantining it and rejoining the cluster. " +
     'Keep the quarantined data: it may be the only copy of a stream';

@@ -289,12 +289,12 @@ export class FlotillaNode implements NodeBackend {
 
   /** Periodically checks readiness, and logs why the node is not ready whenever the reasons change. */
   private watchLeader(): NodeJS.Timeout {
-    let told = '';
+    let lastLogged = '';
     return setInterval(() => {
       const reasons = this.phase === 'serving' ? this.reasonsNotReady() : [];
       const text = reasons.join('; ');
-      if (text !== '' && text !== told) this.parts.logging.logger('node').warn({ reasons }, 'not ready');
-      told = text;
+      if (text !== '' && text !== lastLogged) this.parts.logging.logger('node').warn({ reasons }, 'not ready');
+      lastLogged = text;
     }, LIMITS.leaderCheckMs).unref();
   }
 
@@ -314,11 +314,11 @@ export class FlotillaNode implements NodeBackend {
       streams: [...(member?.replication.streams.all ?? [])],
       quarantined: () => member?.quarantined.all ?? [],
       links: member?.links.states() ?? new Map(),
-      isLinked: (seat) => member?.links.isLinkedWith(seat) === true,
+      isLinked: (node) => member?.links.isLinkedWith(node) === true,
       addressOf: (actor) => this.addressOf(actor),
       vouch: (claim) => vouch(NodeKey.fromSecret(secret), clusterId, claim),
       catchUp: async () => await this.requireMember().replication.catchUp(),
-      hasLetGo: async (seat, group) => await this.requireMember().replication.hasLetGo(seat, group),
+      confirmsRemoval: async (node, group) => await this.requireMember().replication.confirmsRemoval(node, group),
       formWithout: (addresses) => this.requireFormation().formWithout(addresses),
     };
   }

@@ -104,7 +104,7 @@ export function observeStream(
 export function countedEvents(metrics: Metrics, here: () => Replication): PeerEvents {
   return {
     onHeard: (from) => here().groups.onHeard(from),
-    seatOf: (group, actor) => here().groups.seatOf(group, actor),
+    configuredNode: (group, actor) => here().groups.configuredNode(group, actor),
     onMessage: (from, group, message, records) => {
       metrics.messagesReceived.inc({ type: message.type });
       here().groups.onMessage(from, group, message, records);

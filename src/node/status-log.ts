@@ -72,13 +72,13 @@ export class StatusLog {
 
   /** Records an event. `data` must not contain secrets. */
   record(topic: string, type: string, data: Readonly<Record<string, unknown>>): void {
-    const told = Object.fromEntries(
+    const fields = Object.fromEntries(
       Object.entries(data).map(([name, value]) => [
         name,
         typeof value === 'string' ? shorten(value, TEXT_LENGTH) : value,
       ]),
     );
-    this.add({ topic, type, data: { time: new Date().toISOString(), node: this.options.actor, ...told }, times: 1 });
+    this.add({ topic, type, data: { time: new Date().toISOString(), node: this.options.actor, ...fields }, times: 1 });
     this.writeSoon();
   }
 

@@ -36,19 +36,19 @@ const exitProcess = process.pid === 1 ? (await import('koffi')).load(null).func(
 const ticking = setInterval(() => {
   // A debugger can pause the process at any time, so do not count that as a hang.
   if (Atomics.load(data.shared, DEBUGGED) !== 0) return;
-  const stoodMs = stallDetector.tick(Atomics.load(data.shared, HEARTBEATS), activityOfMainThread);
-  if (stoodMs < data.timeoutMs) return;
+  const stalledMs = stallDetector.tick(Atomics.load(data.shared, HEARTBEATS), activityOfMainThread);
+  if (stalledMs < data.timeoutMs) return;
   clearInterval(ticking);
-  void end(stoodMs);
+  void end(stalledMs);
 }, data.tickMs);
 
 /** Reports where the main thread hangs, then terminates the process even if the report fails. */
-async function end(stoodMs: number): Promise<void> {
+async function end(stalledMs: number): Promise<void> {
   try {
     // Read the thread state first, because the inspector pauses the thread.
     const thread = data.watchesMainThread ? mainThreadState() : undefined;
     const stack = data.watchesMainThread && process.features.inspector ? await stackOfMainThread() : undefined;
-    await withTimeout(REPORT_WAIT_MS, report(stoodMs, { stack, thread, rssBytes: process.memoryUsage.rss() }));
+    await withTimeout(REPORT_WAIT_MS, report(stalledMs, { stack, thread, rssBytes: process.memoryUsage.rss() }));
   } catch (error) {
     await withTimeout(
       REPORT_WAIT_MS,
@@ -74,9 +74,9 @@ interface HangReport {
   readonly rssBytes: number;
 }
 
-async function report(stoodMs: number, place: HangReport): Promise<void> {
+async function report(stalledMs: number, place: HangReport): Promise<void> {
   const { stack, thread = {} } = place;
-  const seconds = Math.round(stoodMs / 100) / 10;
+  const seconds = Math.round(stalledMs / 100) / 10;
   const message = `the main thread has hung for ${seconds} s; the watchdog is terminating the node`;
   const where = stack === undefined ? 'in native code' : `at ${stack.join(', called by ')}`;
   const lastWords = `error: ${message}; it is ${where}; ${JSON.stringify(thread)}\n`;

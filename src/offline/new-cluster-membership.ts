@@ -47,8 +47,8 @@ export async function openFolder(
 }
 
 /** Returns a configuration with this replica as its only member. */
-export function singleMemberConfiguration(seat: ReplicaInstance): Membership {
-  return { voters: [seat.actor], outgoing: [], learners: [], members: [replicaInstance(seat, seat.replica)] };
+export function singleMemberConfiguration(replica: ReplicaInstance): Membership {
+  return { voters: [replica.actor], outgoing: [], learners: [], members: [replicaInstance(replica, replica.replica)] };
 }
 
 /** Identifies the new single-node cluster that a recovery, repair or restore creates. */
@@ -102,7 +102,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
 function recordsOf(
   before: ClusterState | undefined,
   tail: LogTail,
-  seat: ReplicaInstance,
+  replica: ReplicaInstance,
   cluster: NewCluster,
   newTerm: Term,
 ): LogRecord[] {
@@ -113,8 +113,8 @@ function recordsOf(
   };
   // If the cluster was never founded, there is nothing to replace. The node founds it at startup.
   if (before !== undefined && before.clusterId !== '')
-    append('cluster', encodeContent(foundingOf(before, seat, cluster)));
-  append('configuration', encodeMembership(singleMemberConfiguration(seat)));
+    append('cluster', encodeContent(foundingOf(before, replica, cluster)));
+  append('configuration', encodeMembership(singleMemberConfiguration(replica)));
   return records;
 }
 
@@ -174,7 +174,8 @@ export function isMember({ members }: Membership, { instance }: NodeIdentity): b
 }
 
 /** A rebuilt replica has a new replica id, so a configuration from before the rebuild does not include it. */
-function isOnlyMember(membership: Membership, seat: ReplicaInstance): boolean {
-  const isSelf = (member: ReplicaInstance): boolean => sameInstance(member, seat) && member.replica === seat.replica;
-  return membership.members.length === 1 && membership.members.every(isSelf) && isVoter(membership, seat.actor);
+function isOnlyMember(membership: Membership, replica: ReplicaInstance): boolean {
+  const isSelf = (member: ReplicaInstance): boolean =>
+    sameInstance(member, replica) && member.replica === replica.replica;
+  return membership.members.length === 1 && membership.members.every(isSelf) && isVoter(membership, replica.actor);
 }

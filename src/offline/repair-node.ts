@@ -104,12 +104,12 @@ async function requireSingleNode(
   { survey, streams }: Inventory,
 ): Promise<void> {
   const known = await unlessDataLoss(readKnownMembers(disk, path));
-  const seats = [
+  const instances = [
     ...(known !== undefined && known.clusterId === identity.clusterId ? known.others : []),
     ...(survey.log?.best.membership?.members ?? []),
     ...streams.flatMap(({ membership, isInPlace }) => (isInPlace ? (membership?.members ?? []) : [])),
   ];
-  if (seats.every(({ instance }) => instance === identity.instance)) return;
+  if (instances.every(({ instance }) => instance === identity.instance)) return;
   throw unchangedError(
     `${path} belongs to a cluster with other members. Start it, and it repairs itself from them; ` +
       'if a majority is lost, run "flotilla cluster recover"',

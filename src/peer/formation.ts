@@ -286,7 +286,7 @@ export class Formation {
   /** Introduces this node to every known address, and then to the addresses that the responses contain. */
   private async runRound(): Promise<Round> {
     const { self, store, versions } = this.options;
-    const { reported: told, without } = this;
+    const { reported, without } = this;
     const { promised, predecessor } = store.identity;
     const asked = new Set<string>();
     const nodes = new Map<string, Introduction>();
@@ -314,7 +314,7 @@ export class Formation {
       }
     }
     this.discovery.keep(asked);
-    return { self, versions: versions(), promised, predecessor, told, nodes: [...nodes.values()], silent, without };
+    return { self, versions: versions(), promised, predecessor, reported, nodes: [...nodes.values()], silent, without };
   }
 
   private async ask(address: string): Promise<Introduction | UnreachableAddress> {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { ActorId, Member, Voucher } from '../base/index.js';
-import { actorIsTaken, type KeyPins } from '../machine/cluster/index.js';
+import { actorInUseMessage, type KeyPins } from '../machine/cluster/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
 import { foreign, requireCommonVersion } from './hello.js';
 
@@ -60,7 +60,7 @@ export interface Round {
   /** This node's former identity, which it wants to replace after its data was corrupted. */
   readonly predecessor?: Predecessor | undefined;
   /** The set that this node reported as `known` throughout the round. */
-  readonly told: readonly Member[];
+  readonly reported: readonly Member[];
   /** The other nodes that responded, without duplicates. */
   readonly nodes: readonly Introduction[];
   readonly silent: readonly UnreachableAddress[];
@@ -147,7 +147,7 @@ export function whyCannotForm(round: Round, without: readonly string[]): string 
  * in each other's sets but the sets differ, the one that started reporting later sees the mismatch.
  */
 function stepToPromise(round: Round): Step {
-  const { self, told, nodes } = round;
+  const { self, reported, nodes } = round;
   const founders = foundersOf(round);
   const promises = nodes.filter((node) => node.promised.length > 0);
   for (const node of promises) requireNotReplaced(self, node);
@@ -166,12 +166,12 @@ function stepToPromise(round: Round): Step {
   const refusal = whyCannotForm(round, unreached);
   if (silent.length > 0) {
     const options = silent.map(({ address }) => `--without ${address}`).join(' ');
-    const wayOut = refusal ?? `to stop waiting, run: flotilla cluster form ${options}`;
-    return waitBecause([...silent.map(({ reason }) => reason), wayOut]);
+    const remedy = refusal ?? `to stop waiting, run: flotilla cluster form ${options}`;
+    return waitBecause([...silent.map(({ reason }) => reason), remedy]);
   }
   if (refusal !== undefined) return waitBecause([refusal]);
   const differing = nodes.filter((node) => !sameNodes(node.known, founders));
-  if (differing.length === 0 && sameNodes(told, founders)) return { kind: 'promise', founders };
+  if (differing.length === 0 && sameNodes(reported, founders)) return { kind: 'promise', founders };
   return waitBecause([
     `the founding members ${actorsOf(founders)} are still comparing their peer lists`,
     ...differing.map((node) => `${nameOf(node.self)} has discovered ${actorsOf(node.known)}`),
@@ -196,8 +196,8 @@ function requireUniqueActors(self: Member, nodes: readonly Introduction[]): void
  * cluster can never form.
  */
 function requireNotReplaced(self: Member, node: Introduction): void {
-  const seat = node.promised.find(({ actor }) => actor === self.actor);
-  if (seat === undefined || seat.instance === self.instance) return;
+  const entry = node.promised.find(({ actor }) => actor === self.actor);
+  if (entry === undefined || entry.instance === self.instance) return;
   throw foreign(
     `${node.self.address} has agreed to form a cluster with actor ${self.actor} on another data directory: ` +
       `start this node on that directory; if it is lost, stop the actors ${actorsOf(node.promised)}, remove their ` +
@@ -223,12 +223,12 @@ function ownCluster({ self, promised, predecessor, nodes }: Round): Step | undef
         `cluster ${predecessor.clusterId}: specify peers of that cluster`,
     );
   }
-  const seat = first.clusterMembers.find(({ actor }) => actor === self.actor);
-  const isTaken = seat !== undefined && seat.instance !== self.instance && seat.instance !== predecessor?.instance;
+  const entry = first.clusterMembers.find(({ actor }) => actor === self.actor);
+  const isTaken = entry !== undefined && entry.instance !== self.instance && entry.instance !== predecessor?.instance;
   const founded = promised === undefined ? undefined : foundedBy(promised);
-  if (seat !== undefined && !isTaken && founded?.clusterId === first.clusterId) return { kind: 'found', founded };
+  if (entry !== undefined && !isTaken && founded?.clusterId === first.clusterId) return { kind: 'found', founded };
   // The responding node may not know yet that the actor id is free, so let the leader decide.
-  const doubts = isTaken ? [actorIsTaken(seat, first.self.address)] : [];
+  const doubts = isTaken ? [actorInUseMessage(entry, first.self.address)] : [];
   return { kind: 'join', member: first.self, members: first.clusterMembers, doubts };
 }
 

@@ -79,7 +79,7 @@ export interface Boot {
  * Throws FOREIGN_NODE if the caller wants another cluster or node, and UPGRADE_NEEDED if the two nodes have no version
  * in common. The caller is not authenticated yet.
  */
-export function checkAddressee(
+export function checkRecipient(
   hello: Hello,
   { clusterId, actor, instance, versions }: Pick<Hello, 'clusterId' | 'actor' | 'instance' | 'versions'>,
 ): void {

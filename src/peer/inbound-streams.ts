@@ -2,7 +2,7 @@ import { type ActorId, FlotillaError, LIMITS, type Member, type Voucher } from '
 import type { CallContext } from '../rpc/index.js';
 import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import { CalleeHandshake } from './handshake.js';
-import { type Boot, checkAddressee, foreign, type Hello, readHello, requireLaterBoot } from './hello.js';
+import { type Boot, checkRecipient, foreign, type Hello, readHello, requireLaterBoot } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
 /** A gRPC stream that a peer has opened to this node. */
@@ -144,7 +144,7 @@ export class InboundStreams {
   greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
     const hello = readHello(call);
     const { clusterId, self, membership, key } = this.options;
-    checkAddressee(hello, { ...self, clusterId, versions: membership.versions() });
+    checkRecipient(hello, { ...self, clusterId, versions: membership.versions() });
     const kind = isOneOfMany ? `${method}/${++this.relayedCount}` : method;
     return new InboundStream(new CalleeHandshake(call, hello, key, method, membership.migratedKeys), call.peer, kind);
   }

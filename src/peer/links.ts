@@ -147,8 +147,8 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Whether the control connection to this exact instance is open. */
-  isLinkedWith(seat: NodeInstance): boolean {
-    return this.peerAt(seat)?.control.linkState === 'open';
+  isLinkedWith(node: NodeInstance): boolean {
+    return this.peerAt(node)?.control.linkState === 'open';
   }
 
   canForwardTo(actor: ActorId): boolean {
@@ -157,7 +157,8 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean {
     const peer = this.peers.get(to);
-    if (peer === undefined || !maySend(message, peer.member, this.options.events.seatOf(group, to))) return false;
+    if (peer === undefined || !maySend(message, peer.member, this.options.events.configuredNode(group, to)))
+      return false;
     let bytes = MESSAGE_BYTES;
     for (const record of records) bytes += record.bytes.byteLength;
     if (message.type === 'snapshot') bytes += message.data.byteLength;

@@ -242,13 +242,13 @@ export class OutboundStreams {
     const { onAccepted, onEnd } = this.options;
     this.awaited++;
     handshake.proveOn(stream, () => prove(handshake.proof(this.options.vouchers())), onEnd);
-    let isLetIn = false;
+    let isAccepted = false;
     const take = (response: Response): void => {
-      if (isLetIn) {
+      if (isAccepted) {
         onResponse(response);
         return;
       }
-      isLetIn = true;
+      isAccepted = true;
       this.awaited--;
       if (this.awaited === 0) onAccepted();
     };

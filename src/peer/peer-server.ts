@@ -100,7 +100,7 @@ export class PeerServer {
         continue;
       }
       const { group, message, records } = this.read(request);
-      const isHeard = mayReceive(message, caller, events.seatOf(group, caller.actor));
+      const isHeard = mayReceive(message, caller, events.configuredNode(group, caller.actor));
       if (isHeard) events.onMessage(caller.actor, group, message, records);
     }
   }

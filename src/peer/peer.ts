@@ -236,18 +236,18 @@ export class Peer {
  */
 
 /**
- * Whether a Raft group may send this message to the peer. `seat` is the node that its log lists for the peer's actor
- * id.
+ * Whether a Raft group may send this message to the peer. `configured` is the node that its log lists for the peer's
+ * actor id.
  */
-export function maySend(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
-  return !isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
+export function maySend(message: Message, peer: NodeInstance, configured: NodeInstance | undefined): boolean {
+  return !isFromLeaderOrCandidate(message) || !isReplacement(peer, configured);
 }
 
-/** Whether a Raft group may accept this message from the peer. See {@link maySend} for `seat`. */
-export function mayReceive(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
-  return isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
+/** Whether a Raft group may accept this message from the peer. See {@link maySend} for `configured`. */
+export function mayReceive(message: Message, peer: NodeInstance, configured: NodeInstance | undefined): boolean {
+  return isFromLeaderOrCandidate(message) || !isReplacement(peer, configured);
 }
 
-function isReplacement({ instance }: NodeInstance, seat: NodeInstance | undefined): boolean {
-  return seat !== undefined && seat.instance !== instance;
+function isReplacement({ instance }: NodeInstance, configured: NodeInstance | undefined): boolean {
+  return configured !== undefined && configured.instance !== instance;
 }

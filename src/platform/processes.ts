@@ -15,7 +15,7 @@ export function raise(signal: NodeJS.Signals): void {
 }
 
 /** Asks a child to shut down. Windows has no signal for that, so it must also stop when its IPC channel closes. */
-export function askToStop(child: ChildProcess): void {
+export function requestShutdown(child: ChildProcess): void {
   if (!isWindows()) {
     child.kill('SIGTERM');
     // The user may have paused the child.

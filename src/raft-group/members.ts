@@ -144,9 +144,9 @@ export class Members {
     return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
   }
 
-  /** See `ReplicaIds.seatOf`. */
-  seatOf(actor: ActorId): NodeInstance | undefined {
-    return this.parts.ids.seatOf(actor);
+  /** See `ReplicaIds.configuredNode`. */
+  configuredNode(actor: ActorId): NodeInstance | undefined {
+    return this.parts.ids.configuredNode(actor);
   }
 
   get ids(): GroupParts['ids'] {
@@ -175,9 +175,9 @@ export class Members {
    */
   private checkIdentity(): void {
     const { core, self, instance, ids } = this.parts;
-    const seat = this.latest.members.find((member) => member.actor === self);
-    const isOtherNode = instance !== undefined && seat !== undefined && seat.instance !== instance;
-    core.hasStaleIdentity = isOtherNode || ids.seatOf(self)?.replica !== ids.own;
+    const configured = this.latest.members.find((member) => member.actor === self);
+    const isOtherNode = instance !== undefined && configured !== undefined && configured.instance !== instance;
+    core.hasStaleIdentity = isOtherNode || ids.configuredNode(self)?.replica !== ids.own;
   }
 
   /**

@@ -242,7 +242,7 @@ export interface GroupsEvents {
   onHeard(from: ActorId): void;
   onMessage(from: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): void;
   /** Returns the node that the Raft group's local log maps this actor id to, or undefined if there is none. */
-  seatOf(group: GroupId, actor: ActorId): NodeInstance | undefined;
+  configuredNode(group: GroupId, actor: ActorId): NodeInstance | undefined;
   onClock(from: ActorId, message: ClockMessage): void;
   onLink(peer: ActorId, state: LinkState): void;
   /**

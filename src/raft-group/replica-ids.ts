@@ -38,7 +38,7 @@ export interface ReplicaIdsOptions {
 export class ReplicaIds implements PeerTransport {
   private readonly options: ReplicaIdsOptions;
   /** Replacements that rejected this leader's messages, and the term in which they did. */
-  private readonly replacements = new Map<ActorId, { readonly seat: ReplicaInstance; readonly term: Term }>();
+  private readonly replacements = new Map<ActorId, { readonly entry: ReplicaInstance; readonly term: Term }>();
   private readonly unlisted = new Set<ActorId>();
   private wasAdmitted: boolean;
 
@@ -64,11 +64,11 @@ export class ReplicaIds implements PeerTransport {
    * The replica in the latest configuration that lists this actor. Earlier configurations matter because a leader keeps
    * replicating to a removed member until the removal commits.
    */
-  seatOf(actor: ActorId): ReplicaInstance | undefined {
+  configuredNode(actor: ActorId): ReplicaInstance | undefined {
     const { all } = this.options.core.configurations;
     for (let at = all.length - 1; at >= 0; at--) {
-      const seat = all[at]?.configuration.members?.find((member) => member.actor === actor);
-      if (seat !== undefined) return seat;
+      const entry = all[at]?.configuration.members?.find((member) => member.actor === actor);
+      if (entry !== undefined) return entry;
     }
     return undefined;
   }
@@ -79,14 +79,14 @@ export class ReplicaIds implements PeerTransport {
    */
   currentOn(node: NodeInstance): ReplicaInstance {
     const replacement = this.replacements.get(node.actor);
-    const seat = replacement?.term === this.options.core.term ? replacement.seat : this.seatOf(node.actor);
-    return replicaInstance(node, seat !== undefined && sameInstance(seat, node) ? seat.replica : undefined);
+    const entry = replacement?.term === this.options.core.term ? replacement.entry : this.configuredNode(node.actor);
+    return replicaInstance(node, entry !== undefined && sameInstance(entry, node) ? entry.replica : undefined);
   }
 
   /** The members of the configuration whose replica has been replaced. */
   get replaced(): ReplicaInstance[] {
     const { members = [] } = this.options.core.configuration;
-    return members.filter((seat) => this.currentOn(seat).replica !== seat.replica);
+    return members.filter((entry) => this.currentOn(entry).replica !== entry.replica);
   }
 
   /** Returns and forgets the actors that announced a replacement while the configuration did not list them. */
@@ -103,7 +103,7 @@ export class ReplicaIds implements PeerTransport {
 
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean {
     const { own: fromReplica, transport } = this.options;
-    const toReplica = this.seatOf(to)?.replica;
+    const toReplica = this.configuredNode(to)?.replica;
     const hasIds = fromReplica !== undefined || toReplica !== undefined;
     return transport.send(to, group, hasIds ? { ...message, fromReplica, toReplica } : message, records);
   }
@@ -115,8 +115,8 @@ export class ReplicaIds implements PeerTransport {
       this.notify(from, message.toReplica ?? ORIGINAL);
       return false;
     }
-    const seat = this.seatOf(from);
-    const isExpected = seat === undefined || seat.replica === message.fromReplica;
+    const entry = this.configuredNode(from);
+    const isExpected = entry === undefined || entry.replica === message.fromReplica;
     if (message.type !== 'replica-notice') return isExpected;
     if (this.options.core.role === 'leader') this.noteReplacement(from, message);
     return !isExpected;
@@ -124,15 +124,15 @@ export class ReplicaIds implements PeerTransport {
 
   private noteReplacement(from: ActorId, { rejected, fromReplica }: ReplicaNotice & Message): void {
     const { core, onWaiting } = this.options;
-    const seat = core.configuration.members?.find(({ actor }) => actor === from);
-    if (seat === undefined) {
+    const entry = core.configuration.members?.find(({ actor }) => actor === from);
+    if (entry === undefined) {
       if (rejected !== undefined) return;
       this.unlisted.add(from);
     } else {
       // A delayed notice names an older replica id as rejected. Ignore it, so that it cannot displace a later
       // replacement.
-      if (rejected !== (seat.replica ?? ORIGINAL) || this.currentOn(seat).replica === fromReplica) return;
-      this.replacements.set(from, { seat: replicaInstance(seat, fromReplica), term: core.term });
+      if (rejected !== (entry.replica ?? ORIGINAL) || this.currentOn(entry).replica === fromReplica) return;
+      this.replacements.set(from, { entry: replicaInstance(entry, fromReplica), term: core.term });
     }
     onWaiting();
   }
@@ -149,5 +149,5 @@ export function isAdmitted({ replica, memberships, commitIndex }: RecoveredGroup
 }
 
 function lists({ members = [] }: Configuration, replica: number | undefined): boolean {
-  return members.some((seat) => seat.replica === replica);
+  return members.some((entry) => entry.replica === replica);
 }

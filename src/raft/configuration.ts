@@ -108,8 +108,8 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
   }
 
   /** Resets to the value in effect at a snapshot that replaced the log. */
-  replaceWith(inForce: Indexed): void {
-    this.history = [inForce];
+  replaceWith(configuration: Indexed): void {
+    this.history = [configuration];
   }
 }
 
@@ -163,7 +163,7 @@ export function withIdentities(
   if (before.members === undefined) return configuration;
   // Strip extra keys such as the address, because the leader must hold exactly what its followers decode.
   const known = new Map(
-    [...before.members, ...introduced].map((seat) => [seat.actor, replicaInstance(seat, seat.replica)]),
+    [...before.members, ...introduced].map((entry) => [entry.actor, replicaInstance(entry, entry.replica)]),
   );
   const members = ascending(membersOf(configuration)).map((actor) =>
     present(known.get(actor), `the node identity of actor ${actor} is unknown`),

@@ -327,8 +327,8 @@ export class RaftCore {
   }
 
   /** Whether the snapshot with this index is still in flight to the follower. */
-  isTakingSnapshot(to: ActorId, index: LogIndex): boolean {
-    return this.leading?.progress.get(to)?.isTakingSnapshot(index) === true;
+  isReceivingSnapshot(to: ActorId, index: LogIndex): boolean {
+    return this.leading?.progress.get(to)?.isReceivingSnapshot(index) === true;
   }
 
   /** Reports how much of a snapshot has been received, so that the leader continues from that offset. */
@@ -340,8 +340,8 @@ export class RaftCore {
    * Replaces the log with a fully received snapshot (see the output's `snapshotChunk`). Must be called before any other
    * input.
    */
-  installSnapshot(begin: TermStart, inForce: IndexedConfiguration): void {
-    installSnapshot(this.server, begin, inForce);
+  installSnapshot(begin: TermStart, configuration: IndexedConfiguration): void {
+    installSnapshot(this.server, begin, configuration);
   }
 
   /** Compacts the log up to `index`, which must be committed, durable and covered by a checkpoint. */

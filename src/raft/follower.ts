@@ -84,16 +84,16 @@ export function handleSnapshotChunk(server: ServerState, from: ActorId, message:
  * Replaces the log with a complete snapshot whose last entry the log does not contain. Must be called in the turn that
  * processed the last chunk.
  */
-export function installSnapshot(server: ServerState, begin: TermStart, inForce: IndexedConfiguration): void {
+export function installSnapshot(server: ServerState, begin: TermStart, configuration: IndexedConfiguration): void {
   assert(server.role.name === 'follower', 'only a follower can install a snapshot');
   assert(
     begin.index > server.commitIndex,
     `snapshot index ${begin.index} must be above commit index ${server.commitIndex}`,
   );
-  assert(inForce.index <= begin.index, 'the configuration index is above the snapshot index');
+  assert(configuration.index <= begin.index, 'the configuration index is above the snapshot index');
   server.durability.replacedBy(begin.index, server.commitIndex);
   server.log.replaceWith(begin);
-  server.configurations.replaceWith(inForce);
+  server.configurations.replaceWith(configuration);
   server.commitIndex = begin.index;
   server.matchedIndex = begin.index;
 }

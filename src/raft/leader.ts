@@ -166,7 +166,7 @@ export function handleSnapshotResult(
   const progress = role.progress.get(from);
   if (progress === undefined) return;
   progress.lastHeardMs = server.nowMs;
-  if (!progress.isTakingSnapshot(message.index)) return;
+  if (!progress.isReceivingSnapshot(message.index)) return;
   progress.snapshotProgressed(server.nowMs);
   server.output.snapshotResults.push({ from, index: message.index, receivedBytes: message.receivedBytes });
 }
@@ -251,7 +251,7 @@ export function handleHeartbeatResult(
   const progress = role.progress.get(from);
   if (progress === undefined) return;
   progress.lastHeardMs = server.nowMs;
-  if (message.round > 0) progress.isDoubted = false;
+  if (message.round > 0) progress.isSuspected = false;
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   notePressure(progress, message);
   progress.restartStalledSnapshot(server.nowMs - server.settings.electionTimeoutMs);

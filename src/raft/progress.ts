@@ -34,7 +34,7 @@ export class Progress {
   linkOpen: boolean;
   lastHeardMs: number;
   /** Whether the follower is suspected of missing sparse heartbeats. Cleared when it responds to a round. */
-  isDoubted = false;
+  isSuspected = false;
   /** The latest heartbeat round that the follower acknowledged. */
   confirmedRound = 0;
   /** The disk pressure that the follower last reported. */
@@ -126,7 +126,7 @@ export class Progress {
   }
 
   /** Whether the snapshot with this index is in flight. */
-  isTakingSnapshot(index: LogIndex): boolean {
+  isReceivingSnapshot(index: LogIndex): boolean {
     return this.snapshot?.index === index;
   }
 

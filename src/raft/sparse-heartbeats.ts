@@ -37,7 +37,7 @@ export function suspectFollower(server: ServerState, role: LeaderRole, follower:
   const progress = role.progress.get(follower);
   if (progress === undefined || !wasSparse(server, role) || !isTrusted(server, role, follower)) return;
   if (isResponsive(server, role, follower)) progress.lastHeardMs = server.nowMs;
-  progress.isDoubted = true;
+  progress.isSuspected = true;
 }
 
 /**
@@ -49,5 +49,5 @@ export function trustsQuorum(server: ServerState, role: LeaderRole): boolean {
 }
 
 function isTrusted(server: ServerState, role: LeaderRole, follower: ActorId): boolean {
-  return !server.silentPeers.has(follower) && role.progress.get(follower)?.isDoubted === false;
+  return !server.silentPeers.has(follower) && role.progress.get(follower)?.isSuspected === false;
 }

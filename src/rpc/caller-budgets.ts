@@ -65,10 +65,10 @@ export class ConnectionBudgets {
     const { account, principal } = caller;
     const hasNone = caller === UNAUTHENTICATED_CALLER;
     const { share, budgets } = this.partOf(hasNone || account !== undefined ? principal : this.address);
-    const most = hasNone ? LIMITS.callsOfNobody : account && LIMITS.callsPerPrincipal;
+    const most = hasNone ? LIMITS.unauthenticatedCalls : account && LIMITS.callsPerPrincipal;
     if (most !== undefined && share.calls >= most) return undefined;
     const ofAddress = hasNone ? [this.partOf(`${principal} at ${this.address}`).share] : [];
-    if (ofAddress.some(({ calls }) => calls >= LIMITS.callsOfNobodyPerAddress)) return undefined;
+    if (ofAddress.some(({ calls }) => calls >= LIMITS.unauthenticatedCallsPerAddress)) return undefined;
     const count = (calls: number): void => {
       for (const each of [share, ...ofAddress]) each.calls += calls;
     };

@@ -200,7 +200,7 @@ export class RpcClient<Service extends RpcService> {
   /** Gives a responsive peer time to close its side, then destroys the sockets. */
   private releaseWhenIdle(): void {
     if (this.closed && this.calls === 0)
-      setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionFarewellMs).unref();
+      setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionLingerMs).unref();
   }
 
   private method(service: RpcService, name: string): ServiceDefinition[string] {

@@ -96,12 +96,12 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   readonly budget: ByteBudget;
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
-  /** Received messages that are not yet consumed. grpc-js has placeholders for the first `given`. */
+  /** Received messages that are not yet consumed. grpc-js has placeholders for the first `delivered`. */
   private readonly messages: InboundMessage[] = [];
-  private given = 0;
-  private givenBytes = 0;
+  private delivered = 0;
+  private deliveredBytes = 0;
   private wanted = false;
-  private giving = false;
+  private delivering = false;
   private listed = false;
   /**
    * `ended`: the caller has finished sending, or further input is ignored. `told`: grpc-js has been notified of the
@@ -199,8 +199,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   take(): InboundMessage {
     const message = this.messages.shift();
     if (message === undefined) return CALLER_GONE;
-    this.given--;
-    this.givenBytes -= message.heldBytes;
+    this.delivered--;
+    this.deliveredBytes -= message.heldBytes;
     this.flow();
     return message;
   }
@@ -308,30 +308,30 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** Delivers as many messages as grpc-js wants and the limit allows, and resumes the stream if none are left. */
   private flow(): void {
-    if (this.giving) return;
-    this.giving = true;
+    if (this.delivering) return;
+    this.delivering = true;
     // A unary request is delivered only after the request stream ends. Until then, the call can be rejected to free
     // buffer memory.
     while (this.wanted && this.canDeliver()) {
-      const message = this.messages[this.given];
+      const message = this.messages[this.delivered];
       if (message === undefined) break;
       if (this.options.standard) {
         this.messages.shift();
         this.deliverStandard(message);
       } else {
-        this.given++;
-        this.givenBytes += message.heldBytes;
+        this.delivered++;
+        this.deliveredBytes += message.heldBytes;
         this.emit('data', PLACEHOLDER);
       }
     }
-    this.giving = false;
-    const allGiven = this.given === this.messages.length;
-    if (this.state === 'ended' && allGiven) {
+    this.delivering = false;
+    const allDelivered = this.delivered === this.messages.length;
+    if (this.state === 'ended' && allDelivered) {
       this.state = 'told';
       this.emit('end');
     }
     // Messages from one read may queue here, because pausing for each one costs more than the message itself.
-    if (this.state !== 'open' || !this.options.requestStream || allGiven) this.stream.resume();
+    if (this.state !== 'open' || !this.options.requestStream || allDelivered) this.stream.resume();
     else this.stream.pause();
   }
 
@@ -355,7 +355,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   private canDeliver(): boolean {
     if (!this.options.requestStream && this.state === 'open') return false;
-    return this.given === 0 || this.givenBytes < LIMITS.handedOverBytes;
+    return this.delivered === 0 || this.deliveredBytes < LIMITS.handlerBacklogBytes;
   }
 
   /** Replaces the incoming message with an error for the handler's side, and ignores all further input. */
@@ -377,8 +377,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   private dropAll(): void {
     for (const message of this.messages.splice(0)) this.release(message);
-    this.given = 0;
-    this.givenBytes = 0;
+    this.delivered = 0;
+    this.deliveredBytes = 0;
     this.dropArriving();
   }
 
@@ -393,10 +393,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.dropAll();
     this.state = 'closed';
     const { pace, connection, responseStream } = this.options;
-    const tell = (): boolean => this.emit('close');
+    const emitClose = (): boolean => this.emit('close');
     // A closed connection can end thousands of streaming calls at once.
-    if (responseStream) pace.enqueue(connection, tell);
-    else pace.run(connection, tell);
+    if (responseStream) pace.enqueue(connection, emitClose);
+    else pace.run(connection, emitClose);
   }
 }
 

@@ -70,7 +70,7 @@ export class PortConnection implements LimitedConnection {
     this.limit = limit;
   }
 
-  get hasSpoken(): boolean {
+  get hasSentData(): boolean {
     return this.socket.bytesRead > 0;
   }
 

@@ -76,19 +76,19 @@ export function listenerOf(security: ServerSecurity | undefined, onConnection: (
 
 /** Limits pending TLS handshakes, which anyone can start. Above the limit, the oldest one is closed. */
 export function limitHandshakes(server: SecureServer): void {
-  const underWay = new Map<string, Socket>();
+  const handshakes = new Map<string, Socket>();
   const peerOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
   server.prependListener('connection', (socket: Socket) => {
     const peer = peerOf(socket);
-    underWay.set(peer, socket);
-    socket.once('close', () => underWay.delete(peer));
-    for (const [longest, silent] of underWay) {
-      if (underWay.size <= LIMITS.tlsHandshakes) break;
-      underWay.delete(longest);
+    handshakes.set(peer, socket);
+    socket.once('close', () => handshakes.delete(peer));
+    for (const [longest, silent] of handshakes) {
+      if (handshakes.size <= LIMITS.tlsHandshakes) break;
+      handshakes.delete(longest);
       silent.destroy();
     }
   });
-  server.on('secureConnection', (socket) => underWay.delete(peerOf(socket)));
+  server.on('secureConnection', (socket) => handshakes.delete(peerOf(socket)));
 }
 
 /** Also checks for a certificate, because Node.js marks a resumed session as authorized even without one. */

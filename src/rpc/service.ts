@@ -151,9 +151,9 @@ export class RequestDecoder {
       const request = decodeScanned(this.method.requestType, plain);
       return this.large !== undefined && expandsTooFar(request) ? this.decodeLarge(plain, undefined) : request;
     } catch (error) {
-      const told = error instanceof FlotillaError ? this.large?.refused(this.path, plain, error) : undefined;
-      if (told === undefined) throw error;
-      return told;
+      const rejection = error instanceof FlotillaError ? this.large?.refused(this.path, plain, error) : undefined;
+      if (rejection === undefined) throw error;
+      return rejection;
     }
   }
 

@@ -120,11 +120,11 @@ export function errorFromStatus(
   usesDefaultRoots = false,
 ): FlotillaError {
   const { details, metadata } = failed;
-  const told = textOf(metadata, CODE_TRAILER);
-  if (told !== undefined && isErrorCode(told))
+  const reportedCode = textOf(metadata, CODE_TRAILER);
+  if (reportedCode !== undefined && isErrorCode(reportedCode))
     return errorFromRecord(
       {
-        code: told,
+        code: reportedCode,
         message: details,
         reason: textOf(metadata, REASON_TRAILER),
         leader: textOf(metadata, LEADER_TRAILER),

@@ -11,10 +11,10 @@ export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
 export type { CatalogueBackup } from './backup/catalogue-backup.js';
 export type { CopyPart, RestoreUseCases } from './backup/restore.js';
 export {
-  type AskNode,
   type ClusterStatus,
   type ClusterUseCases,
   type ClusterView,
+  type FetchNodeStatus,
   type NodeRole,
   type NodeStatus,
   roleOf,

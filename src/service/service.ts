@@ -10,7 +10,7 @@ import { BackupUseCases } from './backup/backup.js';
 import { CatalogueBackup } from './backup/catalogue-backup.js';
 import { RestoreUseCases } from './backup/restore.js';
 import { ActivityUseCases, type DiskSpace } from './cluster/activity.js';
-import { type AskNode, ClusterUseCases, type ClusterView } from './cluster/cluster.js';
+import { ClusterUseCases, type ClusterView, type FetchNodeStatus } from './cluster/cluster.js';
 import { StatusUseCases } from './cluster/status-events.js';
 import { AggregateUseCases } from './derived/aggregates.js';
 import { ProjectionUseCases } from './derived/projections.js';
@@ -40,7 +40,7 @@ export interface ServiceOptions {
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
   /** Returns the current state on each call. */
   readonly view: () => ClusterView;
-  readonly askNode: AskNode;
+  readonly fetchNodeStatus: FetchNodeStatus;
   readonly reports: NodeReports;
   readonly reading: ReadResources;
   readonly relay: Relay;
@@ -88,7 +88,7 @@ export class Service {
   readonly intake: AppendAdmission;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, askNode, reading, observer } = options;
+    const { streams, limits, metrics, storage, view, fetchNodeStatus, reading, observer } = options;
     this.admission = new AppendAdmission({
       limits,
       metrics,
@@ -114,7 +114,7 @@ export class Service {
     this.aggregates = new AggregateUseCases(dispatcher);
     this.erasures = new ErasureUseCases(streams, dispatcher, view);
     this.traces = new TraceUseCases(streams, reading, dispatcher);
-    this.cluster = new ClusterUseCases(view, askNode, dispatcher, catalogue);
+    this.cluster = new ClusterUseCases(view, fetchNodeStatus, dispatcher, catalogue);
     this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);
     this.diagnostics = new DiagnosticsUseCases(view, options.reports);
     this.status = new StatusUseCases(dispatcher);

@@ -36,7 +36,7 @@ export interface QuarantineOptions {
   readonly settings: Pick<GroupSettings, 'disk' | 'clock' | 'tombstones' | 'onFailure'>;
   readonly stores: ReadonlyMap<GroupId, GroupStore>;
   /** Replicas that are being removed and accept no more writes. */
-  readonly going: Set<GroupId>;
+  readonly removing: Set<GroupId>;
   readonly held: ReplicaMarkers;
   readonly writer: Writer;
 }
@@ -97,7 +97,7 @@ export class Quarantine implements ReplicaQuarantine {
   }
 
   contain(group: GroupId, error: unknown): boolean {
-    const { stores, going, settings } = this.options;
+    const { stores, removing, settings } = this.options;
     const store = stores.get(group);
     if (this.isMarkedCorrupt(group)) return true;
     if (store === undefined || this.isClosed || !isDataLoss(error)) return false;
@@ -108,7 +108,7 @@ export class Quarantine implements ReplicaQuarantine {
       await this.move(group, error, journaled);
     });
     for (const listener of this.listeners) listener.stop?.(group);
-    if (!going.has(group)) this.dismissOnce(group, error).catch(settings.onFailure);
+    if (!removing.has(group)) this.dismissOnce(group, error).catch(settings.onFailure);
     return true;
   }
 
@@ -153,13 +153,13 @@ export class Quarantine implements ReplicaQuarantine {
 
   /** Removes a corrupt replica from the storage, after the writes that are already queued for it. */
   private async dismiss(group: GroupId, damage: FlotillaError): Promise<void> {
-    const { writer, going } = this.options;
-    going.add(group);
+    const { writer, removing } = this.options;
+    removing.add(group);
     await writer.persist([{ group, records: [] }]).catch((error: unknown) => {
       if (error !== damage) throw error;
     });
     await writer.dismiss(group);
-    going.delete(group);
+    removing.delete(group);
     this.dismissals.delete(group);
     for (const listener of this.listeners) listener.gone(group, damage);
   }

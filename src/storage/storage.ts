@@ -142,13 +142,13 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
     this.writer = new Writer({ ...writing, writeBuffers, sharingGroups, boot: directory.identity.bootCounter });
-    const { settings, removing: going, notes: held, writer } = this;
+    const { settings, removing, notes: held, writer } = this;
     this.quarantine = new Quarantine({
       policy,
       groupsPath: directory.groupsPath,
       settings,
       stores,
-      going,
+      removing,
       held,
       writer,
     });

@@ -19,7 +19,7 @@ export class ListenerBuffer {
     this.held.add(buffered);
     this.bytes += weightOf(buffered);
     for (const oldest of this.held) {
-      if (this.bytes <= LIMITS.unheardBytes || oldest === buffered) return;
+      if (this.bytes <= LIMITS.listenerBufferBytes || oldest === buffered) return;
       for (const listener of oldest.listeners) listener.miss(oldest);
       this.remove(oldest);
     }

@@ -27,7 +27,7 @@ export interface ListenerDelivery {
   readonly dropped: number;
 }
 
-type Budget = Pick<StreamsBudget, 'turns' | 'unheard'>;
+type Budget = Pick<StreamsBudget, 'turns' | 'listenerBuffer'>;
 
 /** A subscriber to non-durable events, with its pending batches. */
 export class Listener {
@@ -97,7 +97,7 @@ export class Listener {
   private release(buffered: BufferedBatch): void {
     this.waiting.delete(buffered);
     buffered.listeners.delete(this);
-    if (buffered.listeners.size === 0) this.budget.unheard.remove(buffered);
+    if (buffered.listeners.size === 0) this.budget.listenerBuffer.remove(buffered);
   }
 }
 
@@ -139,7 +139,7 @@ export class Listeners {
     const buffered: BufferedBatch = { batch, listeners: new Set() };
     let isWanted = false;
     for (const listener of this.listening) if (await listener.offer(buffered)) isWanted = true;
-    if (buffered.listeners.size > 0) this.budget.unheard.add(buffered);
+    if (buffered.listeners.size > 0) this.budget.listenerBuffer.add(buffered);
     return isWanted;
   }
 }

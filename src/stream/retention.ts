@@ -66,11 +66,13 @@ export class Retention {
     const { group, clock, retentionCheckMs: intervalMs = LIMITS.retentionCheckMs } = this.options;
     const { state } = this;
     if (group.role !== 'leader' || this.isChecking) return Number.POSITIVE_INFINITY;
-    const isNews = state.appliedIndex !== this.checkedIndex;
-    if (this.lacksSettings) return isNews ? clock.nowMs() : this.nextCheckMs;
+    const hasChanged = state.appliedIndex !== this.checkedIndex;
+    if (this.lacksSettings) return hasChanged ? clock.nowMs() : this.nextCheckMs;
     const { maxEvents, maxBytes, maxAgeMs } = state.settings ?? {};
     if (maxEvents === undefined && maxBytes === undefined && maxAgeMs === undefined) return Number.POSITIVE_INFINITY;
-    return isNews ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.nextCheckMs)) : this.nextCheckMs;
+    return hasChanged
+      ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.nextCheckMs))
+      : this.nextCheckMs;
   }
 
   private async check(): Promise<void> {

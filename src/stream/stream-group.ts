@@ -59,7 +59,7 @@ export interface StreamsBudget {
    * segments.
    */
   readonly purges: Semaphore;
-  readonly unheard: ListenerBuffer;
+  readonly listenerBuffer: ListenerBuffer;
 }
 
 export interface StreamOptions {

@@ -42,7 +42,7 @@ export class StreamHost {
       webhookMemory: new GroupMemory(),
       countingReads: new Semaphore(LIMITS.backlogReads),
       purges: new Semaphore(1),
-      unheard: new ListenerBuffer(),
+      listenerBuffer: new ListenerBuffer(),
     };
   }
 

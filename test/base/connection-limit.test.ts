@@ -4,7 +4,7 @@ import { ConnectionLimit } from '../../src/base/index.js';
 
 class Connection {
   gone = false;
-  hasSpoken = false;
+  hasSentData = false;
 
   destroy(): void {
     this.gone = true;
@@ -51,7 +51,7 @@ test('a flood of silent connections displaces neither a handshake nor an idle cl
   assert.ok(client !== undefined && greeting !== undefined);
   limit.busy(client);
   limit.idle(client);
-  greeting.hasSpoken = true;
+  greeting.hasSentData = true;
   assert.equal(opened(limit, 100).filter((each) => !each.gone).length, 4);
   assert.deepEqual(gone([client, greeting]), [false, false]);
 });

@@ -5,8 +5,8 @@ import { formatRateLimit, LIMITS, parseRateLimits, present, RateMeter } from '..
 /** Returns a function that charges one caller against these limits at a given time and returns the wait in ms. */
 function caller(...texts: readonly string[]): (cost: number, atMs: number) => number {
   const meter = new RateMeter();
-  const allotments = parseRateLimits(texts).map((limit) => ({ name: 'ann', limit }));
-  return (cost, atMs) => meter.take(allotments, cost, atMs)?.waitMs ?? 0;
+  const limits = parseRateLimits(texts).map((limit) => ({ name: 'ann', limit }));
+  return (cost, atMs) => meter.take(limits, cost, atMs)?.waitMs ?? 0;
 }
 
 test('parses a rate limit into an action, an amount, a period and an optional global scope', () => {

@@ -58,7 +58,7 @@ export const STORAGES: readonly StorageImplementation[] = [
     open: async (t) => {
       const disk = simulatedDisk();
       const breakDisk = (): void => {
-        disk.troubles.full = true;
+        disk.faults.full = true;
       };
       return await openLevel(t, { disk, breakDisk }, '/node', true);
     },

@@ -328,7 +328,7 @@ test("the leader records a member's new address and ignores those of non-members
   const leader = await led(cluster);
   const [second = 0, third = 0] = [1, 2, 3].filter((actor) => actor !== leader);
   const hears = async (...said: MemberReport[]): Promise<ClusterState[]> => {
-    for (const speaker of said) cluster.node(leader).running.linkChanged(speaker, 'open');
+    for (const identity of said) cluster.node(leader).running.linkChanged(identity, 'open');
     await cluster.advance(500);
     return [1, 2, 3].map((actor) => stateOn(cluster, actor));
   };

@@ -50,7 +50,7 @@ class Run {
     this.lossRate = this.random() < 0.3 ? 0.1 : 0;
     const actor = 1 + Math.floor(this.random() * this.members.size);
     const choice = this.random();
-    if (choice < 0.25) this.takeIn(actor);
+    if (choice < 0.25) this.addMember(actor);
     else if (choice < 0.4) this.remove(actor);
     else if (choice < 0.5) this.replace(actor);
     else if (choice < 0.6) this.crash(actor);
@@ -131,7 +131,7 @@ class Run {
 
   /** Whether the node is running and, if it is a member, still has that member's instance. */
   private isItself(actor: number): boolean {
-    const running = this.cluster.nodes.get(actorId(actor))?.speaker;
+    const running = this.cluster.nodes.get(actorId(actor))?.identity;
     const leader = this.leader;
     const state = leader === undefined ? undefined : this.clusterOn(leader).state;
     const known = state?.members.find((member) => member.actor === actor);
@@ -158,7 +158,7 @@ class Run {
     });
   }
 
-  private takeIn(actor: number): void {
+  private addMember(actor: number): void {
     const member = present(this.members.get(actor), 'unknown member');
     if (!this.cluster.nodes.has(actorId(actor))) this.cluster.start(actor, member);
     this.attempt(

@@ -36,7 +36,7 @@ const votersOf = (...members: Member[]): Membership => ({
 const ALL = [member(1), member(2), member(3)];
 
 const changes = (membership: Membership, state: ClusterState): string[] =>
-  changesOf(membership, state, groupId(0)).map(({ seat, to }) => `${seat.actor} of ${seat.instance.slice(0, 4)} ${to}`);
+  changesOf(membership, state, groupId(0)).map(({ node, to }) => `${node.actor} of ${node.instance.slice(0, 4)} ${to}`);
 
 test('a configuration that matches the member list needs no change', () => {
   assert.deepEqual(changes(votersOf(...ALL), stateOf(...ALL)), []);

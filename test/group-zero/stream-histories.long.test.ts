@@ -76,7 +76,7 @@ const PLANTED: Readonly<Record<string, Planted>> = {
   },
   'a node deletes its replica as soon as the catalogue moves it, while it is still a voter': {
     mistakes: [
-      [Replication.prototype, 'takesPart', () => false],
+      [Replication.prototype, 'isReplicaInUse', () => false],
       [Replication.prototype, 'isDispensable', async () => true],
     ],
     showsAs: /a voter has removed its replica/,

@@ -129,7 +129,7 @@ describe('HTTP API', () => {
       assert.match(String(head), /^HTTP\/1\.1 100 /);
       return socket;
     };
-    const begun = await Promise.all(Array.from({ length: LIMITS.callsOfNobodyPerAddress }, begin));
+    const begun = await Promise.all(Array.from({ length: LIMITS.unauthenticatedCallsPerAddress }, begin));
     assert.equal((await post(new URL('/v1/tokens', url).href, '{}')).status, 429);
     assert.equal((await post(url, '{"namespace":"/a"}', { authorization: 'shop' })).status, 201);
     for (const socket of begun) socket.destroy();

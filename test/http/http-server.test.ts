@@ -193,7 +193,7 @@ describe('HTTP server', () => {
       answer = resolve;
     });
     let arrived: () => void = () => undefined;
-    const underWay = new Promise<void>((resolve) => {
+    const inFlight = new Promise<void>((resolve) => {
       arrived = resolve;
     });
     const port = await start({
@@ -205,7 +205,7 @@ describe('HTTP server', () => {
       },
     });
     const scrape = raw(port, 'GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
-    await underWay;
+    await inFlight;
     const flood: Socket[] = [];
     const more = (): void => {
       const socket = connect(port, '127.0.0.1', () => socket.write('GET /livez HTTP/1.1\r\nX: '));

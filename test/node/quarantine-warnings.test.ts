@@ -30,7 +30,7 @@ function watching(groups: readonly GroupId[] | undefined) {
   });
   watch.start();
   const nextWarning = async (): Promise<string> => {
-    clock.stall(LIMITS.setAsideCheckMs);
+    clock.stall(LIMITS.quarantineCheckMs);
     clock.runTimers();
     await watch.idle();
     return watch.warnings.join('\n');

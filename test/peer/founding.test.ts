@@ -30,7 +30,7 @@ const round = (changes: Partial<Round>): Round => ({
   self: ONE,
   versions: SUPPORTED_VERSIONS,
   promised: undefined,
-  told: [ONE, TWO],
+  reported: [ONE, TWO],
   nodes: [node(TWO, [ONE, TWO])],
   silent: [],
   without: [],
@@ -49,8 +49,8 @@ test('a node waits while another node reports a larger set of founders', () => {
 
 test('a node waits until it has itself reported the set of founders for a full round', () => {
   // Node 2 may have seen the larger set that this node reported earlier, and may be about to promise it.
-  assert.equal(nextStep(round({ told: [ONE, TWO, THREE] })).kind, 'wait');
-  assert.equal(nextStep(round({ told: [ONE] })).kind, 'wait');
+  assert.equal(nextStep(round({ reported: [ONE, TWO, THREE] })).kind, 'wait');
+  assert.equal(nextStep(round({ reported: [ONE] })).kind, 'wait');
 });
 
 test('a node waits for an unresponsive peer address and reports it', () => {
@@ -63,9 +63,9 @@ test('a node waits for an unresponsive peer address and reports it', () => {
 test('a node promises to found the cluster without an unresponsive address that is optional', () => {
   const promise = { kind: 'promise', founders: [ONE, TWO] };
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE], without: ['node3:1'] })), promise);
-  const told = { ...node(TWO, [ONE, TWO]), without: ['node3:1'] };
+  const reported = { ...node(TWO, [ONE, TWO]), without: ['node3:1'] };
   assert.deepEqual(
-    nextStep(round({ silent: [SILENT_THREE], nodes: [told] })),
+    nextStep(round({ silent: [SILENT_THREE], nodes: [reported] })),
     promise,
     'the mark was set on the other node',
   );

@@ -112,8 +112,8 @@ test('a new node replaces the member with its actor id, and the old member is th
   const replaced: Member = { ...three, instance: newInstance() };
   const { lines, logger } = refusalLogger();
   // The Raft group's log still lists the old instance.
-  const seatOf = (): Member => three;
-  const a = await startNode(context, { members: [one, two, three], self: one, logger, seatOf });
+  const configuredNode = (): Member => three;
+  const a = await startNode(context, { members: [one, two, three], self: one, logger, configuredNode });
   const first = await startNode(context, { members: [one, two, three], self: three });
   await isLetIn(first, a);
   await first.kill();

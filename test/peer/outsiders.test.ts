@@ -215,7 +215,7 @@ const range = (from: number, to: number) => ({ from, to }) as Parameters<TestNod
 test("joining as a member's successor requires that member's key", async (context) => {
   const asked: (string | undefined)[] = [];
   const { outsider, one, two } = await attacked(context, {
-    takeIn: async (_joiner, predecessor) => {
+    addMember: async (_joiner, predecessor) => {
       asked.push(predecessor);
       return { members: [], vouchers: [] };
     },

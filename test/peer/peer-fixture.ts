@@ -88,12 +88,12 @@ export interface TestNodeOptions {
   readonly onForward?: PeerEvents['onForward'];
   readonly onRelay?: RelayHandler;
   readonly onMessage?: PeerEvents['onMessage'];
-  readonly seatOf?: PeerEvents['seatOf'];
+  readonly configuredNode?: PeerEvents['configuredNode'];
   readonly onHeard?: PeerEvents['onHeard'];
   readonly onClock?: PeerEvents['onClock'];
   /** Called when a peer opens a Deliver stream, before authentication. */
   readonly onCall?: () => void;
-  readonly takeIn?: Parameters<PeerLinks['server']['join']>[2];
+  readonly addMember?: Parameters<PeerLinks['server']['join']>[2];
 }
 
 const NO_INTRODUCTION = {
@@ -164,7 +164,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
         (async () => ({ firstCounter: counter(1), actor: actorId(1), index: logIndex(1), term: term(1) })),
       onFetch: options.onFetch ?? (async () => []),
       onClock: options.onClock ?? (() => undefined),
-      seatOf: options.seatOf ?? (() => undefined),
+      configuredNode: options.configuredNode ?? (() => undefined),
       onHeard: options.onHeard ?? (() => undefined),
       onLink: (peer, state) => void linkStates.push({ peer, state, atMs: performance.now() }),
     },
@@ -182,7 +182,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
       links.server.join(
         stream,
         call,
-        options.takeIn ?? (() => Promise.reject(new FlotillaError('NOT_READY', 'no node joins in this test'))),
+        options.addMember ?? (() => Promise.reject(new FlotillaError('NOT_READY', 'no node joins in this test'))),
       ),
     deliver: (stream, call) => {
       options.onCall?.();

@@ -5,7 +5,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { askToStop, openFileLimit, raise } from '../../src/platform/index.js';
+import { openFileLimit, raise, requestShutdown } from '../../src/platform/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { pretendPlatform } from '../support/faults/platform-rules.js';
 import { needsPosix } from '../support/needs.js';
@@ -47,7 +47,7 @@ test('a child on Windows is asked to stop through its channel, so that it can sh
   const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'ignore', 'ignore', 'ipc'] });
   await once(child, 'message');
   pretendPlatform(t, 'win32');
-  askToStop(child);
+  requestShutdown(child);
   assert.deepEqual(await once(child, 'exit'), [7, null]);
 });
 

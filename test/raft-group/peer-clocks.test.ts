@@ -47,10 +47,10 @@ test("checks a peer's clock on connect, then every 2 s, and more often until the
   measured.clocks.start();
   measured.clocks.onLink(PEER, 'open');
   assert.equal(measured.questions.length, 1);
-  measured.advance(LIMITS.clockAskMs);
+  measured.advance(LIMITS.clockPollMs);
   assert.equal(measured.questions.length, 5);
   measured.answer(0);
-  measured.advance(3 * LIMITS.clockAskMs);
+  measured.advance(3 * LIMITS.clockPollMs);
   assert.ok(measured.questions.length <= 9, `${measured.questions.length}`);
 });
 
@@ -108,9 +108,9 @@ test('forgets the oldest unanswered request once too many are pending', () => {
   const measured = new Measured();
   measured.clocks.start();
   measured.clocks.onLink(PEER, 'open');
-  measured.advance(LIMITS.clockAskMs * 4);
+  measured.advance(LIMITS.clockPollMs * 4);
   const [first] = measured.questions;
-  assert.ok(measured.questions.length > LIMITS.clockQuestions);
+  assert.ok(measured.questions.length > LIMITS.pendingClockRequests);
   measured.clocks.onResponse(PEER, first ?? 0, measured.clock.utcMs());
   assert.equal(measured.aheadMs(), undefined);
 });
@@ -129,7 +129,7 @@ test('steadyMs measures the time since the last clock step and ignores gradual c
   assert.equal(measured.clocks.steadyMs(), 60_000);
   for (let correction = 0; correction < 30; correction++) {
     measured.clock.utcOffsetMs += 500;
-    measured.advance(LIMITS.clockAskMs);
+    measured.advance(LIMITS.clockPollMs);
   }
   assert.equal(measured.clocks.steadyMs(), 120_000);
   measured.clock.utcOffsetMs += 30_000;

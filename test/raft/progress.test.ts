@@ -103,10 +103,10 @@ test('a snapshot transfer is abandoned if the follower stops responding', () => 
   const progress = replicating(5);
   progress.snapshotStarted(logIndex(9), 100);
   progress.restartStalledSnapshot(100);
-  assert.equal(progress.isTakingSnapshot(logIndex(9)), true);
+  assert.equal(progress.isReceivingSnapshot(logIndex(9)), true);
   progress.snapshotProgressed(200);
   progress.restartStalledSnapshot(200);
-  assert.equal(progress.isTakingSnapshot(logIndex(9)), true);
+  assert.equal(progress.isReceivingSnapshot(logIndex(9)), true);
   progress.restartStalledSnapshot(201);
-  assert.equal(progress.isTakingSnapshot(logIndex(9)), false);
+  assert.equal(progress.isReceivingSnapshot(logIndex(9)), false);
 });

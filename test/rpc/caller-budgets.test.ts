@@ -62,7 +62,8 @@ test("limits a principal's concurrent calls across all its connections", () => {
 test('stalled logins from many addresses do not block authenticated calls', () => {
   const all = new CallerBudgets();
   const begin = (at: number, caller: Caller) => all.connected(`10.0.0.${at}`).begin(caller);
-  for (let at = 0; at < LIMITS.callsOfNobody; at++) assert.notEqual(begin(at, UNAUTHENTICATED_CALLER), undefined);
+  for (let at = 0; at < LIMITS.unauthenticatedCalls; at++)
+    assert.notEqual(begin(at, UNAUTHENTICATED_CALLER), undefined);
   assert.equal(begin(99, UNAUTHENTICATED_CALLER), undefined);
   assert.notEqual(begin(99, principal('shop')), undefined);
 });

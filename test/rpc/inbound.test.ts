@@ -156,7 +156,7 @@ test('unauthenticated calls are limited in size, number and duration', async (co
   large.write(framed(Buffer.alloc(0), false, LIMITS.standardRequestBytes + 1));
   assert.deepEqual(await ending(large), ['8', 'MESSAGE_TOO_LARGE']);
   context.mock.timers.enable({ apis: ['setTimeout'] });
-  const begun = Array.from({ length: LIMITS.callsOfNobodyPerAddress }, () => open(over, APPEND));
+  const begun = Array.from({ length: LIMITS.unauthenticatedCallsPerAddress }, () => open(over, APPEND));
   const oneMore = open(over, APPEND);
   assert.deepEqual(await ending(oneMore), ['8', 'TOO_MANY_REQUESTS']);
   const named = open(over, APPEND, { authorization: 'shop' });

@@ -81,16 +81,16 @@ class Node {
       ended: () => undefined,
     });
     await this.cluster.settle();
-    const seat = await joining;
-    seat.grant(1000);
+    const handle = await joining;
+    handle.grant(1000);
     await this.cluster.settle();
-    const settled = seat.settle({
+    const settled = handle.settle({
       acknowledged: [],
       extended: [],
       refused: ids.map((id) => ({ id, parkedFor: 'broken' })),
     });
     await Promise.all([settled, this.cluster.settle()]);
-    seat.leave();
+    handle.leave();
   }
 
   /** Returns the namespaces of the parked events. */

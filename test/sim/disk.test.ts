@@ -96,7 +96,7 @@ test('data whose fsync failed does not become durable with a later fsync', async
   const file = await done(disk.openFile('/a'));
   assert.ok(file !== undefined);
   file.write(Buffer.from('new'), 0);
-  disk.troubles.syncFails = true;
+  disk.faults.syncFails = true;
   await assert.rejects(done(file.sync()), { code: 'EIO' });
   await done(file.sync());
   assert.equal(Buffer.from((await done(disk.readFile('/a'))) ?? []).toString(), 'new', 'the page cache still has it');
@@ -144,9 +144,9 @@ test('after ENOSPC, a database acknowledges writes that are lost on reopening', 
   const { disk, done } = newDisk();
   const database = await done(disk.createDatabase('/db'));
   await done(disk.syncDirectory('/'));
-  disk.troubles.full = true;
+  disk.faults.full = true;
   await assert.rejects(done(database.write([{ index: 1, bytes: Buffer.from('a') }], 1, 0)), { code: 'ENOSPC' });
-  disk.troubles.full = false;
+  disk.faults.full = false;
   await done(database.write([{ index: 1, bytes: Buffer.from('a') }], 1, 0));
   disk.crash(false);
   assert.equal(await attach(disk)(() => disk.databaseIsEmpty('/db')), true);
@@ -156,7 +156,7 @@ test('after a failed sync, a database rejects writes, but the failed write appea
   const { disk, done } = newDisk();
   const database = await done(disk.createDatabase('/db'));
   await done(disk.syncDirectory('/'));
-  disk.troubles.syncFails = true;
+  disk.faults.syncFails = true;
   await assert.rejects(done(database.write([{ index: 1, bytes: Buffer.from('a') }], 1, 0)), { code: 'EIO' });
   await assert.rejects(done(database.write([{ index: 2, bytes: Buffer.from('b') }], 1, 0)), { code: 'EIO' });
   disk.crash(false);

@@ -220,7 +220,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_QUARANTINE_BUGS,
   ...PLANTED_STALE_FILE_BUGS,
   /** Public ids are accepted as proof of identity. */
-  'an outsider is accepted as a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
+  'an outsider is accepted as a member': { foundWith: 9, bug: { acceptsOutsiders: true } },
   /** The leader expires events by its own clock without checking the other voters' clocks. */
   'a leader expires events by its own clock': {
     foundWith: 4,

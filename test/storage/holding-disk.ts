@@ -26,7 +26,7 @@ export class HoldingDisk implements Disk {
   readonly damaged = new Map<string, number>();
   readonly violations: string[] = [];
   private readonly disk: Disk;
-  private readonly underWay = new Set<Call>();
+  private readonly inFlight = new Set<Call>();
   private held: { readonly call: Call; readonly release: () => void } | undefined;
 
   constructor(disk: Disk) {
@@ -41,7 +41,7 @@ export class HoldingDisk implements Disk {
   async quiet(): Promise<void> {
     for (let quietTurns = 0; quietTurns < 20; quietTurns++) {
       await setImmediate();
-      if (this.underWay.size > (this.isHolding ? 1 : 0)) quietTurns = 0;
+      if (this.inFlight.size > (this.isHolding ? 1 : 0)) quietTurns = 0;
     }
   }
 
@@ -123,7 +123,7 @@ export class HoldingDisk implements Disk {
 
   private async run<Result>(method: string, path: string, action: () => Promise<Result>): Promise<Result> {
     const call = { method, path };
-    this.underWay.add(call);
+    this.inFlight.add(call);
     try {
       if (this.held === undefined && this.holds(method, path)) {
         await new Promise<void>((resolve) => {
@@ -133,12 +133,12 @@ export class HoldingDisk implements Disk {
       }
       return await action();
     } finally {
-      this.underWay.delete(call);
+      this.inFlight.delete(call);
     }
   }
 
   private noteUsers(verb: string, directory: string): void {
-    for (const call of this.underWay) {
+    for (const call of this.inFlight) {
       const { method, path } = call;
       if (!path.startsWith(`${directory}/`) || mayBeOvertaken(call)) continue;
       this.violations.push(`${directory} is ${verb} during ${method} of ${path}`);

@@ -28,7 +28,7 @@ async function create(cluster: TestCluster, name: string, settings: Partial<Grou
 }
 
 interface TestConsumer {
-  readonly seat: ConsumerHandle;
+  readonly handle: ConsumerHandle;
   readonly deliveries: Delivery[];
 }
 
@@ -40,10 +40,10 @@ async function join(cluster: TestCluster, leader: number, credit: number, group 
     ended: () => undefined,
   });
   await cluster.propagateCommit();
-  const seat = await joining;
-  if (credit > 0) seat.grant(credit);
+  const handle = await joining;
+  if (credit > 0) handle.grant(credit);
   await cluster.settle();
-  return { seat, deliveries };
+  return { handle, deliveries };
 }
 
 /** Like `withGroup`, with a backlog of `count` empty events spread over 1,000 namespaces. */
@@ -72,13 +72,13 @@ test('delivers a whole backlog that exceeds the limit on unsettled events', asyn
   const cluster = await withBacklog(count, { order: 'namespace' });
   const total = cluster.stream(1).state.nextCounter - 1;
   // Join without credit, so that the consumer group fills its buffer first.
-  const { seat, deliveries } = await join(cluster, 1, 0);
+  const { handle, deliveries } = await join(cluster, 1, 0);
   let answered = 0;
   while (answered < total) {
-    seat.grant(LIMITS.groupMemberEvents);
+    handle.grant(LIMITS.groupMemberEvents);
     await cluster.settle();
     assert.ok(deliveries.length > answered, `delivery stalled at ${answered} of ${total}`);
-    const settled = seat.settle({ ...NOTHING, acknowledged: deliveries.slice(answered).map(({ id }) => id) });
+    const settled = handle.settle({ ...NOTHING, acknowledged: deliveries.slice(answered).map(({ id }) => id) });
     answered = deliveries.length;
     await cluster.settle();
     await settled;
@@ -95,7 +95,7 @@ test('enforces the in-flight limits per consumer group and per consumer', async 
   const other = await join(cluster, 1, 10);
   assert.equal(other.deliveries.length, 2);
   const [first] = one.deliveries;
-  const settled = one.seat.settle({ ...NOTHING, refused: [{ id: first?.id ?? 0, retryMs: 60_000 }] });
+  const settled = one.handle.settle({ ...NOTHING, refused: [{ id: first?.id ?? 0, retryMs: 60_000 }] });
   await cluster.settle();
   await settled;
   assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another event uses the freed slot');
@@ -116,7 +116,7 @@ test('limits the memory held for unresponsive consumers, and frees it when they 
   assert.ok(all <= 2 * LIMITS.groupsBytes + 2 * MiB, `${all / MiB} MiB are held`);
   assert.ok(held.filter((each) => each > 0).length > 20, `the memory is spread over many groups: ${held}`);
 
-  for (const { seat } of members) seat.leave();
+  for (const { handle } of members) handle.leave();
   await cluster.advance(2 * LIMITS.abandonedGroupMs);
   const next = await join(cluster, 1, 1);
   assert.equal(next.deliveries.length, 1);
@@ -126,13 +126,13 @@ test('rejects a settlement that lists a delivery twice, and leaves the event wit
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
   await cluster.propagateCommit();
-  const { seat, deliveries } = await join(cluster, 1, 10);
+  const { handle, deliveries } = await join(cluster, 1, 10);
   const [{ id } = { id: 0 }] = deliveries;
-  await assert.rejects(seat.settle({ ...NOTHING, acknowledged: [id, id] }), { code: 'INVALID_ARGUMENT' });
-  await assert.rejects(seat.settle({ ...NOTHING, acknowledged: [id], refused: [{ id }] }), {
+  await assert.rejects(handle.settle({ ...NOTHING, acknowledged: [id, id] }), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(handle.settle({ ...NOTHING, acknowledged: [id], refused: [{ id }] }), {
     code: 'INVALID_ARGUMENT',
   });
-  const settled = seat.settle({ ...NOTHING, acknowledged: [id] });
+  const settled = handle.settle({ ...NOTHING, acknowledged: [id] });
   await cluster.propagateCommit();
   await settled;
   assert.equal(cluster.stream(1).state.groups.get('a')?.acknowledged, 1);
@@ -153,7 +153,7 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
   const before = member.deliveries.map(({ event }) => event);
   assert.equal(before.length, 3);
   const refused = member.deliveries.map(({ id }) => ({ id, parkedFor: 'no such order' }));
-  void member.seat.settle({ ...NOTHING, refused });
+  void member.handle.settle({ ...NOTHING, refused });
   await cluster.propagateCommit();
   const state = () => cluster.stream(2).state.groups.get('a');
   assert.equal(state()?.parked, 3);
@@ -174,7 +174,7 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
     [1, 1, 1],
   );
   // Acknowledge one event. The other two are still in flight when the leader crashes.
-  const settled = member.seat.settle({ ...NOTHING, acknowledged: [again[1]?.id ?? 0] });
+  const settled = member.handle.settle({ ...NOTHING, acknowledged: [again[1]?.id ?? 0] });
   await cluster.propagateCommit();
   await settled;
   cluster.crash(1);
@@ -184,7 +184,7 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
     next.deliveries.map(({ event }) => Buffer.from(event.data).toString()),
     ['one', 'three'],
   );
-  const rest = next.seat.settle({ ...NOTHING, acknowledged: next.deliveries.map(({ id }) => id) });
+  const rest = next.handle.settle({ ...NOTHING, acknowledged: next.deliveries.map(({ id }) => id) });
   await cluster.propagateCommit();
   await rest;
   assert.deepEqual([state()?.replays, state()?.replaying, state()?.parked, state()?.acknowledged], [[], 0, 0, 3]);
@@ -198,7 +198,7 @@ test('a retry delay survives a failover and keeps blocking its namespace', async
   await cluster.propagateCommit();
   const member = await join(cluster, 1, 1);
   const refused = [{ id: member.deliveries[0]?.id ?? 0, retryMs: 20_000 }];
-  void member.seat.settle({ ...NOTHING, refused });
+  void member.handle.settle({ ...NOTHING, refused });
   await cluster.propagateCommit();
   cluster.crash(1);
   await cluster.elect(2);
@@ -215,7 +215,7 @@ test("a retry delay does not grow after a failover if the old leader's clock was
   await cluster.propagateCommit();
   const member = await join(cluster, 1, 1);
   cluster.node(1).clock.utcOffsetMs = 3_600_000;
-  void member.seat.settle({ ...NOTHING, refused: [{ id: member.deliveries[0]?.id ?? 0, retryMs: 5000 }] });
+  void member.handle.settle({ ...NOTHING, refused: [{ id: member.deliveries[0]?.id ?? 0, retryMs: 5000 }] });
   await cluster.propagateCommit();
   cluster.crash(1);
   await cluster.elect(2);
@@ -241,12 +241,12 @@ test('confirms a retry or a park only after it is committed', async () => {
   const cluster = await withGroup({ order: 'none' });
   void cluster.stream(1).submit(batch(2));
   await cluster.propagateCommit();
-  const { seat, deliveries } = await join(cluster, 1, 2);
+  const { handle, deliveries } = await join(cluster, 1, 2);
   const { group } = cluster.stream(1);
   for (const [at, { id }] of deliveries.entries()) {
     const before = group.commitIndex;
     const refused = [{ id, parkedFor: at === 0 ? 'a reason' : undefined }];
-    const confirmedAt = seat.settle({ ...NOTHING, refused }).then(() => group.commitIndex);
+    const confirmedAt = handle.settle({ ...NOTHING, refused }).then(() => group.commitIndex);
     await cluster.settle();
     assert.ok((await confirmedAt) > before);
   }
@@ -274,8 +274,8 @@ test('does not redeliver an event whose acknowledgement is pending during a cons
   });
   const append = consumers['append'];
   Reflect.set(consumers, 'append', (...entry: Parameters<typeof append>) => held.then(() => append(...entry)));
-  const { seat, deliveries } = await join(cluster, 1, 1);
-  const answered = seat.settle({ ...NOTHING, acknowledged: deliveries.map(({ id }) => id) });
+  const { handle, deliveries } = await join(cluster, 1, 1);
+  const answered = handle.settle({ ...NOTHING, acknowledged: deliveries.map(({ id }) => id) });
   void consumers.change({ action: 'set', name: 'a', settings: { ...GROUP_SETTINGS, order: 'none' } });
   await cluster.propagateCommit();
   const port = { address: '', deliver: () => undefined, ended: () => undefined };

@@ -7,7 +7,7 @@ import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
 /** The number of two-event batches that fit in the listener buffer. */
-const KEPT = Math.floor(LIMITS.unheardBytes / LIMITS.publishedBytes) - 1;
+const KEPT = Math.floor(LIMITS.listenerBufferBytes / LIMITS.publishedBytes) - 1;
 
 function publish({ listeners }: Stream, name: number): Promise<boolean> {
   const events = ['a', 'b'].map((folder) => ({ namespace: `/${folder}/${name}`, data: DATA }));

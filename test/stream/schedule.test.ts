@@ -68,20 +68,20 @@ class Harness {
       consumers.change({ action: 'create', name, settings: { ...GROUP_SETTINGS, ...changes }, position: 0 }),
     );
     const events: Event[] = [];
-    const seat = await this.run(
+    const handle = await this.run(
       consumers.join(name, {
         address: name,
         ended: () => undefined,
         deliver: (deliveries) => {
           for (const { event } of deliveries) assert.ok((event.deliverAt ?? 0) <= this.nowMs, 'it is not early');
           events.push(...deliveries.map(({ event }) => event));
-          void seat.settle({ acknowledged: deliveries.map(({ id }) => id), refused: [], extended: [] });
-          seat.grant(deliveries.length);
+          void handle.settle({ acknowledged: deliveries.map(({ id }) => id), refused: [], extended: [] });
+          handle.grant(deliveries.length);
           return undefined;
         },
       }),
     );
-    seat.grant(1000);
+    handle.grant(1000);
     await this.cluster.settle();
     return events;
   }

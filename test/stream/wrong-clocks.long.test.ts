@@ -98,7 +98,7 @@ test('a leader holds a batch until it can check its clock against a peer', async
   await cluster.advance(1000);
   assert.equal(cluster.stream(1).state.nextCounter, 11);
   cluster.receivesClockChecks = () => true;
-  await cluster.advance(LIMITS.clockAskMs);
+  await cluster.advance(LIMITS.clockPollMs);
   assert.equal((await produced).firstCounter, 11);
 });
 

@@ -10,21 +10,21 @@ export const DEFAULT_PORT = 3000;
  */
 export class Hosts {
   private readonly addresses: string[];
-  private readonly givenCount: number;
+  private readonly seedCount: number;
   private current: string;
 
   /** If given another `Hosts`, shares its address list but keeps a separate preferred address. */
   constructor(hosts: string | readonly string[] | Hosts) {
     if (hosts instanceof Hosts) {
       this.addresses = hosts.addresses;
-      this.givenCount = hosts.givenCount;
+      this.seedCount = hosts.seedCount;
       this.current = hosts.current;
       return;
     }
     const list = typeof hosts === 'string' ? hosts.split(',') : hosts;
     checkTexts(list, 'hosts');
     this.addresses = [...new Set(list.map((host) => parseHost(host)))];
-    this.givenCount = this.addresses.length;
+    this.seedCount = this.addresses.length;
     this.current = this.addresses[0] ?? '';
     if (this.addresses.length === 0) throw invalidArgument('hosts: at least one HOST[:PORT] is required');
     if (this.addresses.length > LIMITS.clientHosts) {
@@ -48,7 +48,7 @@ export class Hosts {
     const { addresses, preferred } = this;
     if (addresses.includes(address) || address === '' || address.endsWith(':0')) return;
     if (addresses.length >= LIMITS.clientHosts) {
-      const oldest = addresses.findIndex((each, position) => position >= this.givenCount && each !== preferred);
+      const oldest = addresses.findIndex((each, position) => position >= this.seedCount && each !== preferred);
       if (oldest === -1) return;
       addresses.splice(oldest, 1);
     }

@@ -29,7 +29,7 @@ export class ReadSpreader {
   private listing: Omit<proto.ReadTargets, 'replicas'> = { isLeader: false, isBusy: false };
   private listedMs = Number.NEGATIVE_INFINITY;
   private askedMs = Number.NEGATIVE_INFINITY;
-  private readsSinceAsked = 0;
+  private readsSinceRefresh = 0;
 
   homeAt(address: string): ReadTarget {
     if (address !== this.home.address) {
@@ -40,9 +40,9 @@ export class ReadSpreader {
   }
 
   /** Counts a read. Returns true if it must go to the home node and request the list of replicas. */
-  mustAsk(nowMs: number): boolean {
-    if (++this.readsSinceAsked < READS_PER_LISTING || nowMs < this.askedMs + LISTING_INTERVAL_MS) return false;
-    this.readsSinceAsked = 0;
+  needsReplicaList(nowMs: number): boolean {
+    if (++this.readsSinceRefresh < READS_PER_LISTING || nowMs < this.askedMs + LISTING_INTERVAL_MS) return false;
+    this.readsSinceRefresh = 0;
     this.askedMs = nowMs;
     return true;
   }

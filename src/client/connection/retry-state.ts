@@ -154,7 +154,7 @@ export class RetryState {
   /** Handles a failed attempt: picks the next node and backs off. Throws if the call must not be retried. */
   async failed(
     failure: FlotillaError,
-    { shouldRetry = false, isEndless: outlastsOutages = false, mayIdle = false }: RetryOverride = {},
+    { shouldRetry = false, isEndless: retriesForever = false, mayIdle = false }: RetryOverride = {},
   ): Promise<void> {
     const { hosts, closing, pool, connectTimeoutMs } = this.context;
     const { isRead = false, signal, stop } = this.options;
@@ -172,7 +172,7 @@ export class RetryState {
     if (this.bestFailure === undefined || !isNoResponse(failure)) this.bestFailure = failure;
     // Make later calls start with another host.
     if (isNoResponse(failure)) hosts.failed(this.address);
-    const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
+    const isEndless = retriesForever && !this.isClusterReplaced(failure);
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
     if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;

@@ -31,7 +31,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     this.attempt = attempt;
     this.request = request;
     this.home = spreader.homeAt(attempt.address);
-    this.asks = spreader.mustAsk(nowMs);
+    this.asks = spreader.needsReplicaList(nowMs);
     this.target = this.asks ? this.home : spreader.choose(isLocal, nowMs, (replica) => void probe(context, replica));
     this.responses = this.target === this.home ? this.openAtHome() : this.openAtReplica(isLocal);
     this.target.inFlight++;

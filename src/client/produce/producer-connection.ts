@@ -4,7 +4,7 @@ import type { FirstContact } from '../connection/first-contact.js';
 import { BackOff, type ClientContext, unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
 
-export interface LinkKeeperOptions
+export interface ProducerConnectionOptions
   extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
   readonly firstContact?: FirstContact;
   /** Rejects with UNREACHABLE if connecting fails or times out. Nothing is sent before it resolves. */
@@ -40,7 +40,7 @@ const UNFOLLOWABLE_MS = 10_000;
 
 /** Maintains a producer's link to the cluster: picks a host, connects, and switches to the leader. */
 export class ProducerConnection {
-  private readonly options: LinkKeeperOptions;
+  private readonly options: ProducerConnectionOptions;
   private readonly backOff = new BackOff();
   private readonly answerTimeout: AdaptiveTimeout;
   private state: State = { name: 'idle' };
@@ -59,7 +59,7 @@ export class ProducerConnection {
   private deposed: string | undefined;
   private readonly unfollowableUntilMs = new Map<string, number>();
 
-  constructor(options: LinkKeeperOptions) {
+  constructor(options: ProducerConnectionOptions) {
     this.options = options;
     this.answerTimeout = new AdaptiveTimeout(options.hosts, options.firstContact);
   }
@@ -224,8 +224,8 @@ export class ProducerConnection {
   private switchTo(next: ProduceLink): void {
     const { state } = this;
     if (next.endedWith !== undefined) return;
-    const isThere = state.name === 'open' && state.link.address === next.address;
-    const isUseless = isThere || next.address !== this.leader || state.name === 'closed';
+    const isConnectedToNext = state.name === 'open' && state.link.address === next.address;
+    const isUseless = isConnectedToNext || next.address !== this.leader || state.name === 'closed';
     if (isUseless || (state.name === 'draining' && state.next !== undefined)) {
       next.close();
     } else if (state.name === 'open' || state.name === 'draining') {

@@ -79,6 +79,6 @@ function withoutDurable(input: EventInput): EventInput {
 
 /**
  * The publish timeout as a multiple of the usual one, because the leader waits for unresponsive nodes. See
- * `LIMITS.hearingMs`.
+ * `LIMITS.nonDurableDeliveryMs`.
  */
 const TIMEOUT_FACTOR = 3;

@@ -65,7 +65,7 @@ interface Call {
 /** Accepts a WebSocket upgrade. `unsent` tracks the buffered bytes of all responses. */
 type Accept = (unsent: UnsentResponses) => ReturnType<Upgrade['accept']>;
 
-interface Calling {
+interface RoutedRequest {
   readonly route: Route;
   readonly reply: Reply;
   readonly parts: Omit<Request, 'caller' | 'upgrade'>;
@@ -157,7 +157,7 @@ export class RequestHandler {
   }
 
   /** Authenticates the caller and runs an API route. */
-  private async call({ route, reply, parts, socket, accept }: Calling): Promise<void> {
+  private async call({ route, reply, parts, socket, accept }: RoutedRequest): Promise<void> {
     // Read the address now, because it is unavailable after the socket closes.
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const call: Call = {
@@ -273,11 +273,11 @@ export class RequestHandler {
     const { account, principal } = caller;
     if (caller !== UNAUTHENTICATED_CALLER && account === undefined) return;
     const share = this.options.connections.shares[kind].limitFor(caller);
-    const most = caller === UNAUTHENTICATED_CALLER ? Math.min(share, LIMITS.callsOfNobody) : share;
+    const most = caller === UNAUTHENTICATED_CALLER ? Math.min(share, LIMITS.unauthenticatedCalls) : share;
     const own = [...this.calls].filter((call) => call.kind === kind && call.caller.principal === principal);
     const ofAddress =
       caller === UNAUTHENTICATED_CALLER ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
-    if (own.length <= most && ofAddress.length <= LIMITS.callsOfNobodyPerAddress) return;
+    if (own.length <= most && ofAddress.length <= LIMITS.unauthenticatedCallsPerAddress) return;
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
       `${principal} has too many HTTP requests in flight (its share of ${kind}); use another node`,

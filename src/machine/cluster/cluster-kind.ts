@@ -99,13 +99,13 @@ function rejectionOfMember({ content, predecessor }: MemberCommand, state: Clust
   const { member, voucher } = content;
   const holder = state.members.find(({ actor }) => actor === member.actor);
   if (holder !== undefined && holder.instance !== member.instance && holder.instance !== predecessor)
-    return new FlotillaError('FOREIGN_NODE', actorIsTaken(holder, holder.address));
+    return new FlotillaError('FOREIGN_NODE', actorInUseMessage(holder, holder.address));
   if (voucher.index > (state.vouchers.at(-1)?.index ?? 0)) return undefined;
   return new FlotillaError('MEMBERSHIP_CHANGING', 'another node was added at the same time; try again');
 }
 
 /** The error message for a node whose actor id belongs to another data directory. `where` is a member's address. */
-export function actorIsTaken({ actor }: Member, where: string): string {
+export function actorInUseMessage({ actor }: Member, where: string): string {
   return (
     `actor id ${actor} is taken by another data directory in the cluster of ${where}. Start this node on ` +
     'that directory, or use another --actor-id. If the data is lost, remove the old member before reusing ' +

@@ -212,21 +212,21 @@ function moved(state: ClusterState, member: Member): ClusterState {
   return withMember(state, member, (known) => (known.address === member.address ? known : { ...known, ...member }));
 }
 
-function leaving(state: ClusterState, seat: NodeInstance): ClusterState {
-  return withMember(state, seat, (known) => (known.isLeaving ? known : { ...known, isLeaving: true }));
+function leaving(state: ClusterState, target: NodeInstance): ClusterState {
+  return withMember(state, target, (known) => (known.isLeaving ? known : { ...known, isLeaving: true }));
 }
 
-function away(state: ClusterState, { isAway, ...seat }: AwayMember): ClusterState {
-  return withMember(state, seat, ({ isAway: was, ...known }) => (isAway ? { ...known, isAway } : known));
+function away(state: ClusterState, { isAway, ...target }: AwayMember): ClusterState {
+  return withMember(state, target, ({ isAway: was, ...known }) => (isAway ? { ...known, isAway } : known));
 }
 
-function drained(state: ClusterState, { isDrained, ...seat }: DrainedMember): ClusterState {
-  return withMember(state, seat, ({ isDrained: was, ...known }) => (isDrained ? { ...known, isDrained } : known));
+function drained(state: ClusterState, { isDrained, ...target }: DrainedMember): ClusterState {
+  return withMember(state, target, ({ isDrained: was, ...known }) => (isDrained ? { ...known, isDrained } : known));
 }
 
-function left(state: ClusterState, seat: NodeInstance): ClusterState {
-  const members = state.members.filter((member) => !(sameInstance(member, seat) && member.isLeaving));
-  return members.length === state.members.length ? state : withoutFormer({ ...state, members }, seat.actor);
+function left(state: ClusterState, target: NodeInstance): ClusterState {
+  const members = state.members.filter((member) => !(sameInstance(member, target) && member.isLeaving));
+  return members.length === state.members.length ? state : withoutFormer({ ...state, members }, target.actor);
 }
 
 function pinned(state: ClusterState, { instance, fingerprint }: ClusterContents['member-key']): ClusterState {
@@ -241,10 +241,10 @@ function activated(state: ClusterState, version: number): ClusterState {
 /** Updates one member. Returns the same state object if the member is unknown or unchanged. */
 function withMember(
   state: ClusterState,
-  seat: NodeInstance,
+  target: NodeInstance,
   change: (known: ClusterMember) => ClusterMember,
 ): ClusterState {
-  const known = state.members.find((member) => sameInstance(member, seat));
+  const known = state.members.find((member) => sameInstance(member, target));
   const next = known === undefined ? undefined : change(known);
   if (next === undefined || next === known) return state;
   return { ...state, members: state.members.map((member) => (member === known ? next : member)) };

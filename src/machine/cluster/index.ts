@@ -34,7 +34,7 @@ export {
   type RestoredStream,
   UNPINNED,
 } from './cluster-commands.js';
-export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
+export { actorInUseMessage, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
 export { ClusterMachine } from './cluster-machine.js';
 export {
   availabilityOf,

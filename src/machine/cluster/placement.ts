@@ -16,9 +16,9 @@ type Placed = Pick<ClusterState, 'members' | 'streams'>;
 export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'founders'> {
   const { replicas: wanted, unreachable, storedMebibytes, restoredBy: first } = stream;
   const { replicas: load, leaders } = loadsIn(state, storedMebibytes);
-  const { fit, there, staying } = availabilityOf(state.members, unreachable);
-  const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, there, staying], load));
-  return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, there })), later: [] };
+  const { fit, available, staying } = availabilityOf(state.members, unreachable);
+  const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, available, staying], load));
+  return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, available })), later: [] };
 }
 
 /**
@@ -34,15 +34,15 @@ export function balanced(state: ClusterState, unreachable: readonly ActorId[] = 
 }
 
 function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): ClusterState {
-  const [standing, reachable] = [availabilityOf(state.members), availabilityOf(state.members, unreachable)];
+  const [availability, reachable] = [availabilityOf(state.members), availabilityOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
-  const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
+  const complete = replaced(state, load, (placement) => completed(placement, availability, reachable, load));
   // The removal of a member does not move replicas off unreachable members either, because they may have the only copy.
-  const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
+  const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : availability.fit, load);
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
   const level = (placement: Placement): readonly ActorId[] =>
-    lacksMajority(placement, standing, reachable) ? placement.replicas : levelled(placement, shares, load);
+    lacksMajority(placement, availability, reachable) ? placement.replicas : levelled(placement, shares, load);
   return withLeaders(replaced(complete, load, level));
 }
 
@@ -56,10 +56,10 @@ export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState
 
 /** Evens out the preferred leaders. A drained or absent member leads only if no other replica can. */
 export function withLeaders(state: ClusterState): ClusterState {
-  const standing = availabilityOf(state.members);
+  const availability = availabilityOf(state.members);
   const { leaders } = loadsIn(state);
   const next = mapPlacements(state, (placement) => {
-    const candidates = candidatesIn(placement.replicas, standing);
+    const candidates = candidatesIn(placement.replicas, availability);
     const [leader, least] = [placement.leader, leaders.leastOf(candidates)];
     if (candidates.includes(leader) && leaders.of(leader) - leaders.of(least) <= 1) return placement;
     leaders.change([leader], [least]);
@@ -109,22 +109,25 @@ export interface Availability {
   /** Members that can lead. */
   readonly fit: readonly ActorId[];
   /** Members that are reachable, including drained ones. */
-  readonly there: readonly ActorId[];
+  readonly available: readonly ActorId[];
   /** Members that are not leaving, including absent and unreachable ones. */
   readonly staying: readonly ActorId[];
 }
 
 export function availabilityOf(members: readonly ClusterMember[], unreachable: readonly ActorId[] = []): Availability {
   const staying = members.filter(({ isLeaving }) => isLeaving !== true);
-  const there = staying.filter(({ actor, isAway }) => isAway !== true && !unreachable.includes(actor));
-  const fit = there.filter(({ isDrained }) => isDrained !== true);
+  const available = staying.filter(({ actor, isAway }) => isAway !== true && !unreachable.includes(actor));
+  const fit = available.filter(({ isDrained }) => isDrained !== true);
   const actorsOf = (some: readonly ClusterMember[]): ActorId[] => some.map(({ actor }) => actor);
-  return { fit: actorsOf(fit), there: actorsOf(there), staying: actorsOf(staying) };
+  return { fit: actorsOf(fit), available: actorsOf(available), staying: actorsOf(staying) };
 }
 
 /** The replicas that are best suited to lead, or all of them if none is available. */
-function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Availability, 'staying'>): readonly ActorId[] {
-  const among = [fit, there].map((actors) => replicas.filter((actor) => actors.includes(actor)));
+function candidatesIn(
+  replicas: readonly ActorId[],
+  { fit, available }: Omit<Availability, 'staying'>,
+): readonly ActorId[] {
+  const among = [fit, available].map((actors) => replicas.filter((actor) => actors.includes(actor)));
   return among.find(({ length }) => length > 0) ?? replicas;
 }
 
@@ -134,15 +137,17 @@ function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Availab
  */
 function completed(
   placement: Placement,
-  standing: Availability,
+  availability: Availability,
   reachable: Availability,
   load: Load,
 ): readonly ActorId[] {
   const { replicas, wanted } = placement;
-  const { there, staying } = standing;
+  const { available, staying } = availability;
   const held = replicas.filter((actor) => staying.includes(actor));
-  const kept = lacksMajority(placement, standing, reachable) ? held : held.filter((actor) => there.includes(actor));
-  const next = filled(kept, wanted, [reachable.fit, reachable.there, there, held], load);
+  const kept = lacksMajority(placement, availability, reachable)
+    ? held
+    : held.filter((actor) => available.includes(actor));
+  const next = filled(kept, wanted, [reachable.fit, reachable.available, available, held], load);
   // The last replica stays in place until another member can take it.
   return next.length === 0 ? replicas : next;
 }
@@ -150,26 +155,26 @@ function completed(
 /** Whether a stream has no available majority to copy from. */
 function lacksMajority(
   { replicas, former = [] }: Placement,
-  { there, staying }: Availability,
+  { available, staying }: Availability,
   reachable: Availability,
 ): boolean {
   const held = replicas.filter((actor) => staying.includes(actor));
-  const [away, down] = [without(held, there), without(held, reachable.there)];
+  const [away, down] = [without(held, available), without(held, reachable.available)];
   // If a move has not started yet, its source members are still the voters, instead of the members that are down.
-  const standIns = former.filter((actor) => reachable.there.includes(actor));
+  const standIns = former.filter((actor) => reachable.available.includes(actor));
   return 2 * Math.max(away.length, down.length - standIns.length) >= replicas.length;
 }
 
 /** Moves replicas from members above their share to members below it. */
 function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>, load: Load): readonly ActorId[] {
   const excess = (actor: ActorId): number => load.of(actor) - (shares.get(actor) ?? load.of(actor));
-  const givers = replicas.filter((actor) => excess(actor) > 0).sort((a, b) => excess(b) - excess(a));
-  if (givers.length === 0) return replicas;
-  const takers = [...shares.keys()]
+  const donors = replicas.filter((actor) => excess(actor) > 0).sort((a, b) => excess(b) - excess(a));
+  if (donors.length === 0) return replicas;
+  const recipients = [...shares.keys()]
     .filter((actor) => excess(actor) < 0 && !replicas.includes(actor))
     .sort((a, b) => excess(a) - excess(b));
-  const moved = Math.min(givers.length, takers.length);
-  return [...without(replicas, givers.slice(0, moved)), ...takers.slice(0, moved)];
+  const moved = Math.min(donors.length, recipients.length);
+  return [...without(replicas, donors.slice(0, moved)), ...recipients.slice(0, moved)];
 }
 
 /**

@@ -86,16 +86,16 @@ export class ValidationAdmission {
   private changedAt: LogIndex | undefined;
 
   /** Returns undefined if the batch was validated against the latest settings in the log. */
-  outdated(check: BatchCheck | undefined, inForce: Validation | undefined): Decision | undefined {
+  outdated(check: BatchCheck | undefined, current: Validation | undefined): Decision | undefined {
     if (this.changedAt !== undefined) return { kind: 'wait', index: this.changedAt };
-    if (check?.validation === inForce) return undefined;
+    if (check?.validation === current) return undefined;
     return { kind: 'refuse', error: new OutdatedCheck(), isCertain: true };
   }
 
   /** Limits the number and size of schemas, because every checkpoint stores them. */
-  decideChange(changes: ValidationChanges, inForce: Validation | undefined): Decision {
+  decideChange(changes: ValidationChanges, current: Validation | undefined): Decision {
     if (this.changedAt !== undefined) return { kind: 'wait', index: this.changedAt };
-    const { schemas = [] } = changedValidation(inForce, changes) ?? {};
+    const { schemas = [] } = changedValidation(current, changes) ?? {};
     const length = schemas.reduce((sum, { schema }) => sum + schema.length, 0);
     if (schemas.length <= LIMITS.eventSchemas && length <= LIMITS.eventSchemasBytes) return { kind: 'append' };
     const message =

@@ -97,7 +97,7 @@ function* checkMember(member: ClusterMember, path: string): Generator<Finding> {
       evidence: member.quarantined.warningOf(replica),
       command: 'flotilla cluster status',
     };
-  for (const evidence of member.setAside?.warnings ?? [])
+  for (const evidence of member.quarantineMonitor?.warnings ?? [])
     yield { check: 'quarantine', severity: 'warning', evidence, command: shellCommand`du -sh ${path}/damaged-*` };
 }
 

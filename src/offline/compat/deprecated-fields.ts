@@ -33,9 +33,9 @@ export interface InspectedMembership extends Membership {
 }
 
 export function withClusterFields(membership: Membership, cluster: ClusterState | undefined): InspectedMembership {
-  const members = membership.members.map((seat) => ({
-    address: cluster?.members.find(({ actor }) => actor === seat.actor)?.address ?? '',
-    ...seat,
+  const members = membership.members.map((entry) => ({
+    address: cluster?.members.find(({ actor }) => actor === entry.actor)?.address ?? '',
+    ...entry,
   }));
   return { ...(cluster && { activeVersion: cluster.activeVersion }), ...membership, members };
 }

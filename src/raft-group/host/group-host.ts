@@ -33,7 +33,7 @@ export type HostedGroup = Pick<
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
   | ('roleChanged' | 'transferLeadership' | 'leave' | 'read' | 'self' | 'divergence')
 > & {
-  readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'>;
+  readonly members: Pick<Members, 'committed' | 'configuredNode' | 'isAdmitted'>;
   readonly state: { readonly appliedIndex: LogIndex };
 };
 
@@ -152,8 +152,8 @@ export class GroupHost implements GroupsEvents {
     else group.onMessage(from, message, records);
   }
 
-  seatOf(id: GroupId, actor: ActorId): NodeInstance | undefined {
-    return this.groups.get(id)?.members.seatOf(actor);
+  configuredNode(id: GroupId, actor: ActorId): NodeInstance | undefined {
+    return this.groups.get(id)?.members.configuredNode(actor);
   }
 
   onClock(from: ActorId, message: ClockMessage): void {

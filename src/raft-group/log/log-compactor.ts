@@ -8,7 +8,7 @@ export class LogCompactor {
     GroupParts,
     'group' | 'core' | 'log' | 'stored' | 'storage' | 'inbox' | 'observer' | 'state' | 'clock'
   >;
-  private isCutting = false;
+  private isCompacting = false;
   private reclaimTimer: Timer | undefined;
   /** The indexes that limited compaction at the last check. */
   private seen = { expendableIndex: -1, checkpointIndex: -1 };
@@ -22,8 +22,8 @@ export class LogCompactor {
     const { state } = this.parts;
     const { durableCheckpointIndex: checkpointIndex } = state;
     const { expendableIndex } = state.machine;
-    const isNews = expendableIndex !== this.seen.expendableIndex || checkpointIndex !== this.seen.checkpointIndex;
-    if (!isNews || this.isCutting) return;
+    const hasChanged = expendableIndex !== this.seen.expendableIndex || checkpointIndex !== this.seen.checkpointIndex;
+    if (!hasChanged || this.isCompacting) return;
     this.seen = { expendableIndex, checkpointIndex };
     void this.compactSegments();
     this.planReclaim();
@@ -44,7 +44,7 @@ export class LogCompactor {
     if (state.machine.expendableIndex <= core.beginIndex || stored.storedBytes < LIMITS.reclaimedBytesMin) return;
     this.reclaimTimer = clock.after(LIMITS.reclaimDelayMs, () => {
       this.reclaimTimer = undefined;
-      if (this.isCutting) this.planReclaim();
+      if (this.isCompacting) this.planReclaim();
       // Run a turn afterwards, to pick up any records that expired in the meantime.
       else void this.compactSegments(state.machine.expendableIndex).then(() => inbox.post());
     });
@@ -56,7 +56,7 @@ export class LogCompactor {
    */
   private async compactSegments(wantedCutPoint?: LogIndex): Promise<void> {
     const { core, log, stored, group, storage, observer, inbox } = this.parts;
-    this.isCutting = true;
+    this.isCompacting = true;
     try {
       if (wantedCutPoint !== undefined) await stored.addCutPoint?.(wantedCutPoint);
       for (let through = this.cutPoint(); through > core.beginIndex; through = this.cutPoint()) {
@@ -73,7 +73,7 @@ export class LogCompactor {
       if (error instanceof FlotillaError) observer.cutFailed?.(error);
       else inbox.fail(error);
     }
-    this.isCutting = false;
+    this.isCompacting = false;
   }
 
   private cutPoint(): LogIndex {

@@ -21,7 +21,7 @@ export class Snapshots {
   async begin(plan: SnapshotPlan): Promise<void> {
     const { core, stored, inbox } = this.parts;
     const { to, index, term } = plan;
-    const isWanted = (): boolean => core.term === term && core.isTakingSnapshot(to, index);
+    const isWanted = (): boolean => core.term === term && core.isReceivingSnapshot(to, index);
     try {
       const whole = encodeCheckpoint(await stored.checkpointAt(index));
       if (isWanted()) this.sender.begin(plan, whole);
@@ -90,7 +90,7 @@ export class SnapshotSender {
 
   begin(plan: SnapshotPlan, whole: Uint8Array): void {
     for (const [to, { plan: earlier }] of this.transfers)
-      if (!this.options.core.isTakingSnapshot(to, earlier.index)) this.transfers.delete(to);
+      if (!this.options.core.isReceivingSnapshot(to, earlier.index)) this.transfers.delete(to);
     this.transfers.set(plan.to, { plan, whole, digest: snapshotDigest(whole) });
     this.sendFrom(plan.to, 0);
   }

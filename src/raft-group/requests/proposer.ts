@@ -107,10 +107,10 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const { queue } = this;
     const { core, log, clock } = this.parts;
     if (core.role !== 'leader') return;
-    const wasHandingOver = this.isTransferringLeadership;
+    const wasTransferring = this.isTransferringLeadership;
     this.isTransferringLeadership = core.isTransferringLeadership;
     if (this.isTransferringLeadership) return;
-    if (wasHandingOver && this.isLeaving) this.rejectQueued(nothingProposed());
+    if (wasTransferring && this.isLeaving) this.rejectQueued(nothingProposed());
     if (this.flushTask.isScheduled) return;
     // Records stay in memory until they are durable, so limit their total size.
     while (!queue.isEmpty && log.bytesAfter(core.durableIndex) < LIMITS.unpersistedBytes) {
@@ -241,7 +241,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     this.rejectQueued(notLeader(), ({ command }) => !this.awaitsSuccessor || command.actor !== self);
     // If the term is unchanged, this node stepped down on its own and may not hear from another leader.
     const isHeard = core.term !== lost || this.awaitsSuccessor;
-    clock.after(isHeard ? LIMITS.outcomeWaitMs : LIMITS.outcomeWaitUnheardMs, () => {
+    clock.after(isHeard ? LIMITS.outcomeWaitMs : LIMITS.outcomeWaitNoQuorumMs, () => {
       if (this.stopped) return;
       this.awaitsSuccessor = false;
       if (core.role !== 'leader') this.rejectQueued(notLeader());

@@ -14,7 +14,7 @@ export type ClockReadings = Pick<PeerClocks, 'toleranceMs' | 'readingOf' | 'stea
 
 /** The default settings for comparing clocks. */
 export const CLOCK_CHECKS = {
-  askMs: LIMITS.clockAskMs,
+  pollMs: LIMITS.clockPollMs,
   readingMs: LIMITS.clockReadingMs,
   driftRate: LIMITS.clockDriftRate,
   toleranceMs: LIMITS.clockToleranceMs,
@@ -166,13 +166,13 @@ export class PeerClocks {
     const requestId = ++this.lastRequestId;
     asked.set(requestId, this.options.clock.nowMs());
     const [oldest] = asked.keys();
-    if (asked.size > LIMITS.clockQuestions && oldest !== undefined) asked.delete(oldest);
+    if (asked.size > LIMITS.pendingClockRequests && oldest !== undefined) asked.delete(oldest);
     this.options.ask(actor, { type: 'clock-request', requestId });
   }
 
   private plan(): void {
     const { clock, checks } = this.options;
-    const isHasty = [...this.peers.keys()].some((peer) => this.readingOf(peer) === undefined);
-    this.deadline.set(nextAlignedMs(clock, isHasty ? checks.askMs / UNMEASURED_POLL_FACTOR : checks.askMs));
+    const hasUnmeasuredPeer = [...this.peers.keys()].some((peer) => this.readingOf(peer) === undefined);
+    this.deadline.set(nextAlignedMs(clock, hasUnmeasuredPeer ? checks.pollMs / UNMEASURED_POLL_FACTOR : checks.pollMs));
   }
 }

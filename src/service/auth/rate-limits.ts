@@ -1,12 +1,12 @@
 import {
   type Action,
-  type Allotment,
   type Caller,
   type CallMeter,
   FlotillaError,
   formatRateLimit,
   type RateLimit,
   RateMeter,
+  type ScopedRateLimit,
 } from '../../base/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 
@@ -46,7 +46,7 @@ export class RateLimits {
   }
 
   private count(caller: Caller, action: Action, cost: number): void {
-    const refusal = this.used.take(this.allotmentsOf(caller, action), cost, performance.now());
+    const refusal = this.used.take(this.limitsOf(caller, action), cost, performance.now());
     if (refusal === undefined) return;
     const { by, waitMs: retryAfterMs } = refusal;
     this.options.metrics.rateLimited.inc({ action });
@@ -59,7 +59,7 @@ export class RateLimits {
   }
 
   /** The account's own limits override the node's per-caller limits. */
-  private allotmentsOf({ principal, rateLimits = [] }: Caller, action: Action): Allotment[] {
+  private limitsOf({ principal, rateLimits = [] }: Caller, action: Action): ScopedRateLimit[] {
     const isOf = (limit: RateLimit): boolean => limit.action === action;
     const ofNode = this.options.limits.filter(isOf);
     const own = rateLimits.filter(isOf);

@@ -31,7 +31,7 @@ export interface ClusterView extends MembersView {
   /** Calls this node's `Replication.catchUp`. */
   readonly catchUp: () => Promise<void>;
   /** Whether this node has committed the member's removal from `group`, or from all of its Raft groups. */
-  readonly hasLetGo: (seat: NodeInstance, group?: GroupId) => Promise<boolean>;
+  readonly confirmsRemoval: (node: NodeInstance, group?: GroupId) => Promise<boolean>;
   /** Forms the cluster without the unresponsive founding nodes at these addresses. */
   readonly formWithout: (addresses: readonly string[]) => Promise<Founding>;
 }
@@ -59,7 +59,7 @@ export interface ClusterStatus {
 }
 
 /** Fetches another node's own status. Resolves with undefined if the node does not respond. */
-export type AskNode = (member: Member) => Promise<NodeStatus | undefined>;
+export type FetchNodeStatus = (member: Member) => Promise<NodeStatus | undefined>;
 
 interface StreamVoters {
   /** See `Catalogue.votersOf`. */
@@ -69,18 +69,20 @@ interface StreamVoters {
 /** Reports cluster status and manages membership and leadership. */
 export class ClusterUseCases {
   private readonly view: () => ClusterView;
-  private readonly askNode: AskNode;
+  private readonly fetchNodeStatus: FetchNodeStatus;
   private readonly voters: StreamVoters;
   private readonly placement: Placement;
   /** Checks whether a node has committed a member's removal from `group`, or from all of its Raft groups. */
   readonly hasLetGo: Call<NodeRequest & { readonly seat: NodeInstance; readonly group?: GroupId | undefined }, boolean>;
 
-  constructor(view: () => ClusterView, askNode: AskNode, dispatcher: Dispatcher, voters: StreamVoters) {
+  constructor(view: () => ClusterView, fetchNodeStatus: FetchNodeStatus, dispatcher: Dispatcher, voters: StreamVoters) {
     this.view = view;
-    this.askNode = askNode;
+    this.fetchNodeStatus = fetchNodeStatus;
     this.voters = voters;
     this.placement = new Placement(view, dispatcher);
-    this.hasLetGo = dispatcher.register(OPERATIONS.checkRemoval, (_, { seat, group }) => view().hasLetGo(seat, group));
+    this.hasLetGo = dispatcher.register(OPERATIONS.checkRemoval, (_, { seat, group }) =>
+      view().confirmsRemoval(seat, group),
+    );
   }
 
   /** Lists the members and their addresses. Every client needs them, so any permission is enough. */
@@ -105,7 +107,7 @@ export class ClusterUseCases {
     const activeVersion = cluster?.state.activeVersion ?? 0;
     if (localOnly) return { clusterId, actor: self.actor, nodes: [own], activeVersion };
     const others = members.filter(({ actor }) => actor !== self.actor);
-    const asked = others.map(async (member) => (await this.askNode(member)) ?? unreachable(member));
+    const asked = others.map(async (member) => (await this.fetchNodeStatus(member)) ?? unreachable(member));
     const nodes = [own, ...(await Promise.all(asked))];
     const committed = Math.max(...nodes.map(({ commitIndex }) => commitIndex));
     return {
@@ -116,7 +118,7 @@ export class ClusterUseCases {
         .map((node) => ({
           ...node,
           // A node that has just reconnected may not know yet that it was drained or marked away.
-          ...standingIn(cluster, node.actorId),
+          ...availabilityIn(cluster, node.actorId),
           lag: node.reachable ? committed - node.commitIndex : 0,
         }))
         .sort((a, b) => a.actorId - b.actorId),
@@ -135,7 +137,9 @@ export class ClusterUseCases {
     // Removing a member does not require permission to manage its streams.
     const hasMajority = async (stream: string): Promise<boolean> =>
       (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
-    return await removeMember(this.view(), actor, hasMajority, () => findQuarantined(this.view(), this.askNode));
+    return await removeMember(this.view(), actor, hasMajority, () =>
+      findQuarantined(this.view(), this.fetchNodeStatus),
+    );
   }
 
   /** Transfers leadership to `actor`, or to any voter if it is 0. Returns the new leader, if known. */
@@ -168,9 +172,9 @@ export class ClusterUseCases {
  * Finds the members' quarantined replicas. Queries only connected members, so that a dead member does not delay its own
  * removal.
  */
-async function findQuarantined(view: ClusterView, askNode: AskNode): Promise<QuarantinedOn> {
+async function findQuarantined(view: ClusterView, fetchNodeStatus: FetchNodeStatus): Promise<QuarantinedOn> {
   const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
-  const asked = others.map(async (member) => (await askNode(member)) ?? unreachable(member));
+  const asked = others.map(async (member) => (await fetchNodeStatus(member)) ?? unreachable(member));
   const found = new Map<number, ActorId[]>();
   for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(asked))])
     for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
@@ -181,10 +185,10 @@ function ownStatus({ self, stream, streams, version, cluster, quarantined }: Clu
   const { term = 0, commitIndex = 0, tail } = stream?.group ?? {};
   return {
     ...unreachable(self),
-    ...standingIn(cluster, self.actor),
+    ...availabilityIn(cluster, self.actor),
     reachable: true,
     version,
-    role: stream === undefined ? 'unknown' : isSeated(stream, self) ? roleOf(stream) : 'learner',
+    role: stream === undefined ? 'unknown' : isInConfiguration(stream, self) ? roleOf(stream) : 'learner',
     term,
     commitIndex,
     lastIndex: tail?.index ?? 0,
@@ -213,17 +217,17 @@ export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
  * Whether the stream's Raft configuration includes this node instance. False while the node is catching up on a log
  * that still lists the previous instance of its actor id.
  */
-function isSeated({ group }: Stream, { instance }: NodeInstance): boolean {
+function isInConfiguration({ group }: Stream, { instance }: NodeInstance): boolean {
   return group.membership.members.some((member) => member.instance === instance);
 }
 
-function standingIn(cluster: Cluster | undefined, actorId: number): Pick<NodeStatus, 'drained' | 'away'> {
+function availabilityIn(cluster: Cluster | undefined, actorId: number): Pick<NodeStatus, 'drained' | 'away'> {
   const { isDrained = false, isAway = false } = cluster?.state.members.find(({ actor }) => actor === actorId) ?? {};
   return { drained: isDrained, away: isAway };
 }
 
 function unreachable({ actor: actorId, address }: Member): NodeStatus {
   const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
-  const unsaid = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
-  return { actorId, address, role: 'unknown', ...figures, ...unsaid, quarantinedReplicas: [] };
+  const defaults = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
+  return { actorId, address, role: 'unknown', ...figures, ...defaults, quarantinedReplicas: [] };
 }

@@ -35,7 +35,7 @@ export interface MembersView {
   /** This node's Raft groups, including the metadata group. */
   readonly groups: readonly Pick<HostedGroup, 'id' | 'membership'>[];
   /** Whether this node has an open link to that exact node instance. */
-  readonly isLinked: (seat: NodeInstance) => boolean;
+  readonly isLinked: (entry: NodeInstance) => boolean;
   readonly addressOf: (actor: ActorId | undefined) => string | undefined;
   /** Signs a voucher for a member that this node adds. */
   readonly vouch: (claim: VoucherClaim) => Voucher;
@@ -218,7 +218,7 @@ function requireNoneStuck(stuck: readonly CatalogueEntry[], leaving: ActorId): v
 /** Checks that every cluster-wide Raft group that includes the member keeps a quorum without it. */
 function requireQuorumWithout(view: MembersView, actor: ActorId): void {
   for (const { membership } of groupsOfAllMembers(view)) {
-    if (!membership.members.some((seat) => seat.actor === actor)) continue;
+    if (!membership.members.some((entry) => entry.actor === actor)) continue;
     const { voters, learners } = membership;
     if (isJoint(membership) || (voters.length === 1 && voters.includes(actor) && learners.length > 0))
       throw new FlotillaError(
@@ -232,17 +232,17 @@ function requireQuorumWithout(view: MembersView, actor: ActorId): void {
 /** Requires a reachable majority of voters in both the old and the new configuration. */
 function requireQuorum(next: Configuration, membership: Membership, view: MembersView, leaving: ActorId): void {
   const { self, isLinked } = view;
-  const isThere = (actor: ActorId): boolean =>
-    actor === self.actor || membership.members.some((seat) => seat.actor === actor && isLinked(seat));
-  if (isQuorum(next, isThere)) return;
+  const isReachable = (actor: ActorId): boolean =>
+    actor === self.actor || membership.members.some((entry) => entry.actor === actor && isLinked(entry));
+  if (isQuorum(next, isReachable)) return;
   // The old configuration may need the leaving member itself for a majority.
   const voters = [...new Set([...next.voters, ...next.outgoing])].sort((a, b) => a - b);
-  const away = voters.filter((actor) => !isThere(actor));
-  const wayOut = away.some((actor) => actor !== leaving) ? 'bring them back, or remove them first' : 'bring it back';
+  const away = voters.filter((actor) => !isReachable(actor));
+  const remedy = away.some((actor) => actor !== leaving) ? 'bring them back, or remove them first' : 'bring it back';
   throw new FlotillaError(
     'QUORUM_AT_RISK',
     `removing actor ${leaving} would leave no majority: of the voters (${voters.join(', ')}), ` +
-      `${away.map((each) => `actor ${each}`).join(', ')} can't be reached. Nothing was changed: ${wayOut}`,
+      `${away.map((each) => `actor ${each}`).join(', ')} can't be reached. Nothing was changed: ${remedy}`,
   );
 }
 

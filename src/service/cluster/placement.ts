@@ -49,7 +49,7 @@ export class Placement {
     this.setDrained = dispatcher.register(OPERATIONS.drainMember, ({ cluster }, request) =>
       this.setDrainedHere(cluster, request),
     );
-    this.handedOver = dispatcher.register(OPERATIONS.awaitDrain, () => this.handedOverHere());
+    this.handedOver = dispatcher.register(OPERATIONS.awaitDrain, () => this.waitForTransfers());
   }
 
   /**
@@ -89,7 +89,7 @@ export class Placement {
   }
 
   /** Waits until this node has transferred all the leadership that it can. Returns the streams that it still leads. */
-  private async handedOverHere(): Promise<readonly string[]> {
+  private async waitForTransfers(): Promise<readonly string[]> {
     const cluster = requireCluster(this.view());
     // This node may not have applied the drain yet.
     await cluster.group.confirmReadIndex();

@@ -24,7 +24,7 @@ import {
   type Receipt,
   type RelayedBatch,
 } from '../produce/append-admission.js';
-import { type Dispatcher, leaderElsewhere } from '../routing/dispatcher.js';
+import { type Dispatcher, remoteLeader } from '../routing/dispatcher.js';
 import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
 import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
@@ -52,16 +52,16 @@ export interface MemberSessionOptions {
 /** A handle to the joined consumer group, either local or relayed to the leader. */
 interface Joined {
   /** Returns a promise if the relay applies backpressure. Never rejects. */
-  say(request: MemberRequest): Promise<void> | undefined;
+  submit(request: MemberRequest): Promise<void> | undefined;
   leave(): void;
 }
 
 /** The relayed forms of a consumer's requests and responses, with batches and errors as plain data. */
-interface PassedOnRequest {
+interface RelayedRequest {
   readonly settlement?: Omit<NumberedSettlement, 'batch'> & { readonly batch: RelayedBatch | undefined };
   readonly credit: number;
 }
-type PassedOnAnswer =
+type RelayedResponse =
   | Exclude<MemberAnswer, { readonly kind: 'settled' }>
   | {
       readonly kind: 'settled';
@@ -130,11 +130,11 @@ export class MemberSession {
     const { join, settlement, credit } = request;
     if (credit > LIMITS.groupMemberEvents)
       throw invalidArgument(`credit: ${credit} is more than ${LIMITS.groupMemberEvents}`);
-    if (join !== undefined) return this.join(join).then(() => this.joined?.say({ credit }));
+    if (join !== undefined) return this.join(join).then(() => this.joined?.submit({ credit }));
     if (this.joined === undefined) throw invalidArgument('join: must be the first message');
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
-    const blocked = this.joined.say(request);
+    const blocked = this.joined.submit(request);
     // Stop reading from a consumer that does not read its responses.
     return (
       blocked ??
@@ -155,19 +155,19 @@ export class MemberSession {
       const stream = await findStream(streams, request.stream);
       await withLeaderHint(streams, stream, async () => {
         if (stream.group.role === 'leader') await this.joinHere(stream, request, scope);
-        else this.joinElsewhere(leaderElsewhere(stream, caller), request, stream);
+        else this.joinRemote(remoteLeader(stream, caller), request, stream);
       });
     };
     // Join outside `run`, which would mistake this node's own rejection for the leader's and retry.
     const leader = await dispatcher.locator.run(caller, here, async (to) => to);
     if (leader !== undefined)
-      await withLeaderHint(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
+      await withLeaderHint(streams, { group: { leader } }, async () => this.joinRemote(leader, request));
   }
 
   private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
     const { stream: name, group, incarnation = '', tracksLeases = false, followsChanges = false } = request;
     requireIncarnation(stream, incarnation, 'join.incarnation');
-    const seat = await stream.consumers.join(group, {
+    const handle = await stream.consumers.join(group, {
       address: this.options.call.address,
       name: request.consumerName,
       follows: (settings) => {
@@ -195,7 +195,7 @@ export class MemberSession {
     });
     // The consumer left while the join was in progress.
     if (this.isOver) {
-      seat.leave();
+      handle.leave();
       return;
     }
     try {
@@ -207,17 +207,17 @@ export class MemberSession {
       });
       requireOpenGroup(stream, group);
     } catch (error) {
-      seat.leave();
+      handle.leave();
       throw error;
     }
     this.joined = {
-      say: ({ settlement, credit }) => {
+      submit: ({ settlement, credit }) => {
         if (settlement !== undefined)
-          void this.settled(settlement, () => this.settleHere({ stream, name, seat }, settlement));
-        if (credit > 0) seat.grant(credit);
+          void this.settled(settlement, () => this.settleHere({ stream, name, handle }, settlement));
+        if (credit > 0) handle.grant(credit);
         return undefined;
       },
-      leave: () => seat.leave(this.isDismissed),
+      leave: () => handle.leave(this.isDismissed),
     };
     await this.send({
       kind: 'joined',
@@ -229,24 +229,24 @@ export class MemberSession {
   }
 
   private async settleHere(
-    { stream, name, seat }: { readonly stream: Stream; readonly name: string; readonly seat: ConsumerHandle },
+    { stream, name, handle }: { readonly stream: Stream; readonly name: string; readonly handle: ConsumerHandle },
     { requestId: _, batch, ...settlement }: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { admission, caller } = this.options;
     if (batch === undefined) {
-      await seat.settle(settlement);
+      await handle.settle(settlement);
       return undefined;
     }
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // An empty stream name here means the consumer group's stream, not the default stream.
     return await admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
-      const place = await seat.settle({ batch: { receivedBy: caller.via, ...valid }, ...settlement });
+      const place = await handle.settle({ batch: { receivedBy: caller.via, ...valid }, ...settlement });
       return present(place, 'a settlement with a batch has no position');
     }).receipt;
   }
 
   /** Joins on the leader and relays messages in both directions. `stream` is the local replica, if there is one. */
-  private joinElsewhere(to: ActorId, request: JoinRequest, stream?: Stream): void {
+  private joinRemote(to: ActorId, request: JoinRequest, stream?: Stream): void {
     const { dispatcher, caller } = this.options;
     if (request.leaderOnly === true)
       throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; join on the leader");
@@ -255,10 +255,10 @@ export class MemberSession {
     const relay = dispatcher.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
     const leaving = new AbortController();
     // Ignore send failures, because the receive loop reports a broken relay.
-    const send = (message: PassedOnRequest, bytes = 0): Promise<void> | undefined =>
+    const send = (message: RelayedRequest, bytes = 0): Promise<void> | undefined =>
       relay.send(message, bytes)?.catch(() => undefined);
     this.joined = {
-      say: (request) => this.passOn(request, send),
+      submit: (request) => this.forward(request, send),
       leave: () => {
         leaving.abort();
         relay.cancel();
@@ -272,7 +272,7 @@ export class MemberSession {
   private async follow(relay: OutboundCall, stream: Stream | undefined): Promise<void> {
     let reason: unknown = leaderLost();
     try {
-      await relay.receive((answer) => this.hear(answer as PassedOnAnswer, stream));
+      await relay.receive((answer) => this.onRelayedResponse(answer as RelayedResponse, stream));
     } catch (error) {
       reason = asRetryable(error);
     }
@@ -291,9 +291,9 @@ export class MemberSession {
   }
 
   /** Forwards a request to the leader. Its batch is validated and encoded here, on the receiving node. */
-  private passOn(
+  private forward(
     { settlement, credit }: MemberRequest,
-    send: (message: PassedOnRequest, bytes?: number) => Promise<void> | undefined,
+    send: (message: RelayedRequest, bytes?: number) => Promise<void> | undefined,
   ): Promise<void> | undefined {
     const grant = (): Promise<void> | undefined => (credit === 0 ? undefined : send({ credit }));
     if (settlement === undefined) return grant();
@@ -308,7 +308,7 @@ export class MemberSession {
   }
 
   /** Handles a response from the leader. A receipt is held until the local replica, if any, can serve its events. */
-  private hear(answer: PassedOnAnswer, stream: Stream | undefined): Promise<void> | undefined {
+  private onRelayedResponse(answer: RelayedResponse, stream: Stream | undefined): Promise<void> | undefined {
     if (answer.kind !== 'settled') return this.send(answer);
     const { requestId, outcome, expired } = answer;
     if (expired !== undefined)
@@ -358,18 +358,18 @@ export function relayedMember(relay: InboundRelay): MemberStream {
     address,
     receive: async (onRequest) => {
       await onRequest({ join: request, credit: 0 });
-      await relay.receive((message) => onRequest(arrivedRequest(message as PassedOnRequest, relay)));
+      await relay.receive((message) => onRequest(arrivedRequest(message as RelayedRequest, relay)));
     },
-    answer: (answer) => relay.send(passedOnAnswer(answer)),
+    answer: (answer) => relay.send(toRelayedResponse(answer)),
   };
 }
 
-function arrivedRequest({ settlement, credit }: PassedOnRequest, relay: InboundRelay): MemberRequest {
+function arrivedRequest({ settlement, credit }: RelayedRequest, relay: InboundRelay): MemberRequest {
   const batch = settlement?.batch && arrivedBatch(settlement.batch, relay);
   return { settlement: settlement && { ...settlement, batch }, credit };
 }
 
-function passedOnAnswer(answer: MemberAnswer): PassedOnAnswer {
+function toRelayedResponse(answer: MemberAnswer): RelayedResponse {
   if (answer.kind !== 'settled') return answer;
   const { outcome } = answer;
   if (outcome instanceof ExpiredDeliveries) return { ...answer, outcome: errorToRecord(outcome), expired: outcome.ids };

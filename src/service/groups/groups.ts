@@ -16,7 +16,7 @@ import { requireCluster } from '../cluster/members.js';
 import type { AppendAdmission } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { addedNamespaces, grownFilter } from '../read/stored-filter.js';
-import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
+import { type OnSubscribed, observeConsumer } from '../read/subscriptions.js';
 import {
   type Call,
   type Dispatcher,
@@ -156,7 +156,7 @@ export class GroupUseCases {
       admission.trackSession(new MemberSession({ ...this.options, caller, call: member }));
     // For a relayed call, the receiving node reports the subscription.
     if (onSubscribed === undefined || caller.via !== undefined) await join(call);
-    else await tellingOfMember(onSubscribed, caller, call, join);
+    else await observeConsumer(onSubscribed, caller, call, join);
   }
 }
 
@@ -205,7 +205,7 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
     missedEvent = await grow(context, given);
   }
   const created = infoOf(stream, name);
-  const asked = askedOf(created.settings, given);
+  const asked = expectedSettings(created.settings, given);
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) {
     const info = created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
     return missedEvent === undefined ? info : { missedEvent, ...info };
@@ -258,14 +258,14 @@ function grownSettings(stored: GroupSettings, request: NewGroup): GroupSettings 
   const orderBy = stored.derivedOrder ? grownRules(stored.orderBy ?? [], derivedOrderBy) : stored.orderBy;
   if (filter === stored.filter && orderBy === stored.orderBy) return undefined;
   const grown = settingsOf({ ...stored, filter, orderBy }, stored);
-  return isDeepStrictEqual(grown, askedOf(grown, request)) ? grown : undefined;
+  return isDeepStrictEqual(grown, expectedSettings(grown, request)) ? grown : undefined;
 }
 
 /**
  * Returns the settings that a request expects. The stored value is used for an omitted setting, for a derived order,
  * and for a growing filter that the stored filter already covers.
  */
-function askedOf(stored: GroupSettings, { settings, growFilter = false }: NewGroup): GroupSettings {
+function expectedSettings(stored: GroupSettings, { settings, growFilter = false }: NewGroup): GroupSettings {
   const hasDerivedOrder = settings.derivedOrder && stored.derivedOrder;
   const order = hasDerivedOrder && { order: undefined, orderBy: undefined };
   const asked = changedSettings(stored, { ...settings, ...order });

@@ -6,7 +6,7 @@ import { knownStream, NoLocalReplicaError, type Streams } from '../streams/strea
 import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
 
 /** A batch for a stream's listeners on one node. */
-interface Handed extends NonDurableBatch {
+interface ListenerBatch extends NonDurableBatch {
   readonly stream: string;
 }
 
@@ -19,18 +19,18 @@ const BATCH_OVERHEAD_BYTES = 256;
  */
 export class NonDurableEvents {
   private readonly options: NonDurableEventsOptions;
-  private readonly publishAtLeader: Call<Pick<Handed, 'stream' | 'body'>, number>;
-  private readonly others = new Map<ActorId, OtherNode>();
+  private readonly publishAtLeader: Call<Pick<ListenerBatch, 'stream' | 'body'>, number>;
+  private readonly others = new Map<ActorId, PeerSender>();
 
   constructor(options: NonDurableEventsOptions) {
     const { dispatcher } = options;
     this.options = options;
     this.publishAtLeader = dispatcher.register(OPERATIONS.publish, ({ stream }, { stream: name, body }) =>
-      this.handToAll(stream, name, body),
+      this.fanOut(stream, name, body),
     );
     dispatcher.relayed.register(OPERATIONS.deliverToListeners.relayName, async (_, relay) => {
       const taken: boolean[] = [];
-      for (const handed of relay.call.request as readonly Handed[]) taken.push(await this.handHere(handed));
+      for (const batch of relay.call.request as readonly ListenerBatch[]) taken.push(await this.deliverLocally(batch));
       await relay.send(taken);
     });
   }
@@ -44,20 +44,20 @@ export class NonDurableEvents {
     return await this.publishAtLeader(caller, { stream: request.stream, body });
   }
 
-  private async handToAll(stream: Stream, name: string, body: NonDurableBatch['body']): Promise<number> {
+  private async fanOut(stream: Stream, name: string, body: NonDurableBatch['body']): Promise<number> {
     const { self, membership } = stream.group;
     const batch = await stream.checkNonDurable(body);
     // Deliver locally first, so that a rejection happens before any listener has received the batch.
-    const isTakenHere = await stream.listeners.hand(batch);
+    const isDeliveredLocally = await stream.listeners.hand(batch);
     const others = membership.members.filter(({ actor }) => actor !== self);
     const taken = await Promise.all(
       others.map(({ actor }) => this.other(self, actor).hand({ ...batch, stream: name })),
     );
-    return [isTakenHere, ...taken].filter(Boolean).length;
+    return [isDeliveredLocally, ...taken].filter(Boolean).length;
   }
 
   /** One call carries batches for several streams, so a replica that is not serving yet must not fail the others. */
-  private async handHere({ stream, ...batch }: Handed): Promise<boolean> {
+  private async deliverLocally({ stream, ...batch }: ListenerBatch): Promise<boolean> {
     try {
       return (await knownStream(this.options.streams, stream)?.listeners.hand(batch)) === true;
     } catch (error) {
@@ -66,12 +66,12 @@ export class NonDurableEvents {
     }
   }
 
-  private other(self: ActorId, actor: ActorId): OtherNode {
+  private other(self: ActorId, actor: ActorId): PeerSender {
     const known = this.others.get(actor);
     if (known !== undefined) return known;
     const caller = unrestricted(`actor ${self}`);
-    const other = new OtherNode(async (request) => {
-      const signal = AbortSignal.timeout(LIMITS.hearingMs);
+    const other = new PeerSender(async (request) => {
+      const signal = AbortSignal.timeout(LIMITS.nonDurableDeliveryMs);
       const call = { name: OPERATIONS.deliverToListeners.relayName, request };
       return (await this.options.dispatcher.relayed.call(actor, caller, call, signal)) as boolean[];
     });
@@ -87,47 +87,47 @@ export interface NonDurableEventsOptions {
 }
 
 interface Waiting {
-  readonly batch: Handed;
+  readonly batch: ListenerBatch;
   readonly settle: (isTaken: boolean) => void;
 }
 
 /**
  * Sends batches to one peer's listeners. Batches that arrive while a call is in flight are combined into the next call.
  */
-class OtherNode {
-  private readonly ask: (batches: readonly Handed[]) => Promise<readonly boolean[]>;
-  private readonly waiting = new DroppingQueue<Waiting>(LIMITS.unheardBytes);
-  private isAsked = false;
+class PeerSender {
+  private readonly callPeer: (batches: readonly ListenerBatch[]) => Promise<readonly boolean[]>;
+  private readonly waiting = new DroppingQueue<Waiting>(LIMITS.listenerBufferBytes);
+  private isSending = false;
 
-  constructor(ask: OtherNode['ask']) {
-    this.ask = ask;
+  constructor(callPeer: PeerSender['callPeer']) {
+    this.callPeer = callPeer;
   }
 
   /** Resolves with whether a listener on the peer received the batch. False if the peer is unreachable or too slow. */
-  hand(batch: Handed): Promise<boolean> {
+  hand(batch: ListenerBatch): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const bytes = batch.body.body.byteLength + BATCH_OVERHEAD_BYTES;
       for (const { settle } of this.waiting.push({ batch, settle: resolve }, bytes)) settle(false);
-      if (!this.isAsked) this.handAll().catch(reject);
+      if (!this.isSending) this.flush().catch(reject);
     });
   }
 
-  private async handAll(): Promise<void> {
-    this.isAsked = true;
+  private async flush(): Promise<void> {
+    this.isSending = true;
     try {
       while (!this.waiting.isEmpty) {
         const some = this.waiting.drain();
-        const taken = await this.askFor(some.map(({ batch }) => batch));
+        const taken = await this.trySend(some.map(({ batch }) => batch));
         for (const [position, { settle }] of some.entries()) settle(taken[position] === true);
       }
     } finally {
-      this.isAsked = false;
+      this.isSending = false;
     }
   }
 
-  private async askFor(batches: readonly Handed[]): Promise<readonly boolean[]> {
+  private async trySend(batches: readonly ListenerBatch[]): Promise<readonly boolean[]> {
     try {
-      return await this.ask(batches);
+      return await this.callPeer(batches);
     } catch (error) {
       if (error instanceof FlotillaError) return [];
       throw error;

@@ -50,11 +50,11 @@ export class ProduceSession {
   private endsElsewhere = false;
   private stream: Stream | undefined;
   /** Relays for the streams that have no replica on this node. */
-  private readonly passedOn = new Map<GroupId, RelayedProducer>();
+  private readonly relays = new Map<GroupId, RelayedProducer>();
   /** The current term and leader, or {@link ELSEWHERE}. A batch on a different route could overtake those in flight. */
   private route = '';
   /** The last leader hint sent to the producer. */
-  private told: { readonly leader: ActorId; readonly news: string } | undefined;
+  private lastHint: { readonly leader: ActorId; readonly key: string } | undefined;
   /** Aborted when the producer switches to another stream or the session ends. */
   private announcing = new AbortController();
   private readonly ending = new AbortController();
@@ -146,7 +146,7 @@ export class ProduceSession {
   private async passOn(requestId: string, batch: NewBatch, stream: NoLocalReplicaError): Promise<void> {
     try {
       countEvents(this.options.caller, batch.content);
-      const producer = this.passedOn.get(stream.group) ?? (await this.beginElsewhere(stream));
+      const producer = this.relays.get(stream.group) ?? (await this.openRelay(stream));
       const sent = producer.take(requestId, batch);
       this.openBatches++;
       await sent;
@@ -155,7 +155,7 @@ export class ProduceSession {
     }
   }
 
-  private async beginElsewhere(stream: NoLocalReplicaError): Promise<RelayedProducer> {
+  private async openRelay(stream: NoLocalReplicaError): Promise<RelayedProducer> {
     const { caller, admission, dispatcher } = this.options;
     const { signal } = this.ending;
     const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
@@ -167,7 +167,7 @@ export class ProduceSession {
       if (answer.kind !== 'leader') this.hasSettled(0);
     };
     const producer = await RelayedProducer.begin(dispatcher, { caller, stream, signal }, { admission, onAnswer });
-    this.passedOn.set(stream.group, producer);
+    this.relays.set(stream.group, producer);
     producer.ended().then(this.endWith, this.endWith);
     return producer;
   }
@@ -223,15 +223,15 @@ export class ProduceSession {
   private endBehindRefusal(): void {
     const { refusal, stream } = this;
     if (refusal === undefined || this.openBatches > 0 || this.endsElsewhere) return;
-    if (stream === undefined || !this.owesNewsOf(stream)) this.endWith(refusal);
+    if (stream === undefined || !this.owesLeaderHint(stream)) this.endWith(refusal);
   }
 
   /** Whether the producer still needs a leader hint that this node will be able to send. */
-  private owesNewsOf(stream: Stream): boolean {
+  private owesLeaderHint(stream: Stream): boolean {
     const { leader, members } = stream.group;
     if (members.isOut) return false;
     if (leader === undefined) return true;
-    return leader !== this.told?.leader && this.options.streams.leaderAddress(stream) !== undefined;
+    return leader !== this.lastHint?.leader && this.options.streams.leaderAddress(stream) !== undefined;
   }
 
   /**
@@ -264,16 +264,16 @@ export class ProduceSession {
   private async repeatLeader(): Promise<void> {
     const { stream } = this;
     if (stream?.group.role !== 'leader' || this.route !== routeTo(stream)) return;
-    await this.announceLeader(stream, { evenIfTold: true }).catch(this.endWith);
+    await this.announceLeader(stream, { evenIfSent: true }).catch(this.endWith);
   }
 
-  private async announceLeader(stream: Stream, { evenIfTold = false } = {}): Promise<void> {
+  private async announceLeader(stream: Stream, { evenIfSent = false } = {}): Promise<void> {
     const { streams, caller } = this.options;
     const { leader, self } = stream.group;
     const [address, members] = [streams.leaderAddress(stream), streams.memberAddresses()];
-    const news = [leader, address, ...members].join(' ');
-    if (leader === undefined || address === undefined || (news === this.told?.news && !evenIfTold)) return;
-    this.told = { leader, news };
+    const key = [leader, address, ...members].join(' ');
+    if (leader === undefined || address === undefined || (key === this.lastHint?.key && !evenIfSent)) return;
+    this.lastHint = { leader, key };
     const isThisNode = leader === self && caller.via === undefined;
     await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
   }

@@ -82,7 +82,7 @@ async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: 
     ? new ThreadedScan(plan, reader, { backwards: true, format: 'gathered', incarnation: '', onChunk })
     : undefined;
   for (let { last } = range; ; ) {
-    reader.requireThere();
+    reader.requireConnected();
     const found = await stepBack(stream, search, range.first, last);
     if (found === undefined) return range;
     const rest = threaded?.accepts(range, found, missing) ? await threaded.run(range, found, missing) : range;

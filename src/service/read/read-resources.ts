@@ -83,10 +83,10 @@ export class Reader implements TimeSlices {
 
   async next(): Promise<void> {
     await this.reading.turns.next();
-    this.requireThere();
+    this.requireConnected();
   }
 
-  requireThere(): void {
+  requireConnected(): void {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader disconnected');
   }
 

@@ -130,7 +130,7 @@ export class ReadSession {
     const open = sink.whenOpen?.();
     open?.catch(() => undefined);
     if (open !== undefined) return false;
-    this.reader.requireThere();
+    this.reader.requireConnected();
     this.onSent(rows.count, rows.bytes.byteLength);
     await sink.send(partOfRows(rows, plan));
     return true;
@@ -181,7 +181,7 @@ export class ReadSession {
   private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
     let next = first;
     while (next <= last && !this.chunks.isDone) {
-      this.reader.requireThere();
+      this.reader.requireConnected();
       if (this.reader.isDue) await this.reader.next();
       const rest = this.restOf(range);
       next = await keptFrom(this.stream, next, rest.afterCounter);
@@ -246,7 +246,7 @@ export class ReadSession {
 
   private async sendBackwards(range: ReadRange): Promise<void> {
     for (let { last } = range; last >= range.first && !this.chunks.isDone; ) {
-      this.reader.requireThere();
+      this.reader.requireConnected();
       if (this.reader.isDue) await this.reader.next();
       last = await this.untilStalled(() => this.sendSomeBackwards(this.restOf(range), last));
     }
@@ -275,7 +275,7 @@ export class ReadSession {
   private async sendLatest(latest: LatestEvents): Promise<void> {
     const { chunks, reader, plan } = this;
     while (!chunks.isDone && (await latest.hasMore())) {
-      reader.requireThere();
+      reader.requireConnected();
       let taken: number[] = [];
       await this.untilStalled(async () => {
         await reader.reserve();

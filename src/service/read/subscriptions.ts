@@ -37,7 +37,7 @@ export function observeTails(
 }
 
 /** Runs a consumer's session and reports it as a subscription once the consumer has joined. */
-export async function tellingOfMember(
+export async function observeConsumer(
   onSubscribed: OnSubscribed,
   caller: Caller,
   call: MemberStream,
@@ -45,7 +45,7 @@ export async function tellingOfMember(
 ): Promise<void> {
   let join: JoinRequest | undefined;
   let onEnd = (): void => undefined;
-  const told: MemberStream = {
+  const observed: MemberStream = {
     address: call.address,
     receive: (onRequest) =>
       call.receive((request) => {
@@ -58,7 +58,7 @@ export async function tellingOfMember(
     },
   };
   try {
-    await run(told);
+    await run(observed);
   } finally {
     onEnd();
   }

@@ -68,7 +68,7 @@ export class ThreadedScan {
       reader.hold(heldBytes);
       const task: ScanTask = { input, inputKind, afterCounter, beforeCounter, limit: missing, ...common };
       const result = await reader.threads?.scan(task);
-      reader.requireThere();
+      reader.requireConnected();
       if (result === undefined) return rest;
       const { chunks, through } = result;
       reader.hold(heldBytes + sum(chunks, ({ bytes }) => bytes.byteLength));

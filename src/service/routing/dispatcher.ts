@@ -120,8 +120,8 @@ export class Dispatcher {
       const context = this.authorize(operation, caller, request, signal);
       if (requirementOf(operation, request) !== undefined) await requireVersion(operation, request, this.view);
       const here = async (): Promise<unknown> => await run(context, request);
-      const there = (to: ActorId): Promise<unknown> => this.forward(to, operation, context, request);
-      const response = await (needsReplica ? this.locator.run(caller, here, there) : here());
+      const remote = (to: ActorId): Promise<unknown> => this.forward(to, operation, context, request);
+      const response = await (needsReplica ? this.locator.run(caller, here, remote) : here());
       return isRouted ? (response as Done).answer : response;
     };
   }
@@ -176,7 +176,7 @@ export class Dispatcher {
         const found = stream === undefined ? { cluster: owner } : { stream, streamName: request.stream };
         return await handler({ ...found, ...context }, request);
       }
-      const done = (await this.forward(leaderElsewhere(target, context.caller), operation, context, request)) as Done;
+      const done = (await this.forward(remoteLeader(target, context.caller), operation, context, request)) as Done;
       // Wait for the local apply, so that the next request to this node sees the change. The wait fails only if this
       // replica has stopped. It then serves no reads, and the leader's response is still valid.
       if (operation.effect !== 'read') await Promise.allSettled([group.state.reachedByProposal(done.appliedIndex)]);
@@ -210,7 +210,7 @@ export function iterated<Request, Part>(call: StreamingCall<Request, Part>): Ite
 }
 
 /** Returns the leader to forward a call to. Throws NOT_LEADER if the call has already been forwarded once. */
-export function leaderElsewhere({ group: { leader, self } }: LeaderScope, { via }: Caller): ActorId {
+export function remoteLeader({ group: { leader, self } }: LeaderScope, { via }: Caller): ActorId {
   if (via !== undefined || leader === self)
     throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
   if (leader === undefined) throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was done: try again');

@@ -28,13 +28,13 @@ export class LeaderLocator {
   async run<Result>(
     caller: Caller,
     here: () => Promise<Result>,
-    there: (to: ActorId) => Promise<Result>,
+    remote: (to: ActorId) => Promise<Result>,
   ): Promise<Result> {
     try {
       return await here();
     } catch (error) {
       if (!(error instanceof NoLocalReplicaError) || caller.via !== undefined) throw error;
-      return await this.atLeader(caller, error, there);
+      return await this.atLeader(caller, error, remote);
     }
   }
 
@@ -85,20 +85,20 @@ export class LeaderLocator {
     const { signal } = over;
     const call = { name: LEADER, request: stream };
     const named = new Map<ActorId, ActorId | undefined>();
-    const unheard = new Set(holders);
+    const pending = new Set(holders);
     const ask = async (holder: ActorId): Promise<ActorId | undefined> => {
       try {
         const leader = (await this.calls.call(holder, caller, call, signal)) as ActorId | undefined;
         named.set(holder, leader);
         return leader;
       } finally {
-        unheard.delete(holder);
-        if (unheard.size === 0) over.abort();
+        pending.delete(holder);
+        if (pending.size === 0) over.abort();
       }
     };
-    const believedFromMs = performance.now() + LIMITS.leaderDoubtMs;
+    const believedFromMs = performance.now() + LIMITS.leaderHintDistrustMs;
     const untilBelieved = async (holder: ActorId): Promise<ActorId> => {
-      for (; ; await sleep(LIMITS.leaderAskMs, undefined, { signal })) {
+      for (; ; await sleep(LIMITS.leaderPollMs, undefined, { signal })) {
         const leader = await ask(holder);
         if (leader === holder || (leader !== undefined && performance.now() >= believedFromMs)) return leader;
       }

@@ -40,8 +40,8 @@ type RelayHandler = (caller: Caller, relay: InboundRelay) => Promise<void>;
 export class RelayedCalls {
   private readonly relay: Relay;
   private readonly handlers = new Map<string, RelayHandler>();
-  /** The number of forwarded calls in flight. `lasting` counts streaming calls: reads, producers and consumers. */
-  private readonly passedOn = { calls: 0, lasting: 0 };
+  /** The number of forwarded calls in flight. `streaming` counts streaming calls: reads, producers and consumers. */
+  private readonly forwarded = { calls: 0, streaming: 0 };
   /** The size of the batches that have not been written to a connection yet. */
   private unsentBytes = 0;
 
@@ -87,16 +87,16 @@ export class RelayedCalls {
 
   open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): OutboundCall {
     const { isLasting } = options;
-    const kind = isLasting ? 'lasting' : 'calls';
+    const kind = isLasting ? 'streaming' : 'calls';
     const limit = (isLasting ? this.relay.connections : undefined) ?? LIMITS.relayedCalls;
-    if (this.passedOn[kind] >= limit) {
+    if (this.forwarded[kind] >= limit) {
       const message = `this node is forwarding too many calls (its limit is ${limit}); use the leader`;
       throw new FlotillaError('TOO_MANY_REQUESTS', message, { leader: this.relay.addressOf(to) });
     }
     const { principal, accountRef } = caller;
     const permissions = caller.permissions.map(permissionToProto);
     const relay = this.relay.open(to, { ...call, principal, permissions, ...(accountRef && { accountRef }) }, options);
-    this.passedOn[kind]++;
+    this.forwarded[kind]++;
     let unsentBytes = 0;
     let isOver = false;
     const count = (bytes: number): void => {
@@ -120,7 +120,7 @@ export class RelayedCalls {
         try {
           await relay.receive(onAnswer);
         } finally {
-          this.passedOn[kind]--;
+          this.forwarded[kind]--;
           count(-unsentBytes);
           isOver = true;
         }

@@ -52,9 +52,9 @@ export class RelayedProducer {
   take(requestId: string, batch: NewBatch): Promise<void> | undefined {
     const { admission, relay } = this.options;
     if (this.isOver) throw new FlotillaError('NOT_LEADER', 'the leader was lost; nothing was proposed: send it again');
-    const passedOn = admission.toRelayed(batch);
-    const message: RelayedRequest = { requestId, batch: passedOn };
-    const sent = relay.send(message, passedOn.content.packed.body.byteLength);
+    const relayedBatch = admission.toRelayed(batch);
+    const message: RelayedRequest = { requestId, batch: relayedBatch };
+    const sent = relay.send(message, relayedBatch.content.packed.body.byteLength);
     this.open.push(requestId);
     // Ignore send failures, because the receive loop reports a broken relay.
     return sent?.catch(() => undefined);

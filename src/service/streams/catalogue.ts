@@ -99,7 +99,7 @@ export class Catalogue {
     this.endRestore = dispatcher.register(OPERATIONS.endRestore, ({ cluster }, { group, isWhole }) =>
       cluster.endRestore({ group, isWhole }),
     );
-    this.takesEvents = dispatcher.register(OPERATIONS.awaitStream, (_, request) => this.takesEventsHere(request));
+    this.takesEvents = dispatcher.register(OPERATIONS.awaitStream, (_, request) => this.waitUntilWritable(request));
     this.catchUp = dispatcher.register(OPERATIONS.awaitCatalogue, () => view().catchUp());
     this.countVoters = dispatcher.register(OPERATIONS.countVoters, ({ stream }) => {
       const { voters, outgoing } = stream.group.members.committed;
@@ -235,7 +235,7 @@ export class Catalogue {
   }
 
   /** Resolves once the stream's first leader can commit and its initial settings are applied. */
-  private async takesEventsHere({ stream }: NodeRequest): Promise<void> {
+  private async waitUntilWritable({ stream }: NodeRequest): Promise<void> {
     const { group } = await findStream(this.streams, stream);
     await group.confirmReadIndex();
     const late = AbortSignal.timeout(LIMITS.streamCreationMs);

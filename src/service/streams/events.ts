@@ -119,12 +119,12 @@ export class EventUseCases {
     const { relayed, locator } = this.options.dispatcher;
     return await counting(metrics, async () => {
       admission.requireOpen();
-      const there = async (to: ActorId): Promise<Receipt> =>
+      const remote = async (to: ActorId): Promise<Receipt> =>
         (await relayed.call(to, caller, {
           name: OPERATIONS.append.relayName,
           request: admission.toRelayed(batch),
         })) as Receipt;
-      return await admission.track(locator.run(caller, () => this.submit(caller, batch), there));
+      return await admission.track(locator.run(caller, () => this.submit(caller, batch), remote));
     });
   }
 

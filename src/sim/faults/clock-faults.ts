@@ -11,7 +11,7 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 const JITTER_MS = 20;
 
 /** Allows for the monotonic clocks of two hosts to drift apart by up to 25%. */
-export const SIMULATED_CLOCK_CHECKS: ClockChecks = { askMs: 600, readingMs: 3000, driftRate: 0.25, toleranceMs: 500 };
+export const SIMULATED_CLOCK_CHECKS: ClockChecks = { pollMs: 600, readingMs: 3000, driftRate: 0.25, toleranceMs: 500 };
 
 /**
  * Injects wall-clock faults. The clocks of some founders, in most runs a minority, jump days ahead or back while their

@@ -42,15 +42,15 @@ export class Outsiders {
     ];
     const message = this.forged(target);
     if (target === victim || message === undefined) return;
-    const isLetIn = this.bug?.letsOutsidersIn === true || (await this.isAuthenticated(target, victim));
-    if (!isLetIn) cluster.figures.outsidersRefused++;
+    const isAccepted = this.bug?.acceptsOutsiders === true || (await this.isAuthenticated(target, victim));
+    if (!isAccepted) cluster.figures.outsidersRefused++;
     else
       cluster.turns.inputAfter(1, target, (process: Process) =>
         process.receive({
           from: victim.actor,
-          speaker: victim.speaker,
+          identity: victim.identity,
           to: target.actor,
-          wanted: target.speaker.instance,
+          wanted: target.identity.instance,
           group: DEFAULT_GROUP,
           message,
           records: [],

@@ -145,23 +145,23 @@ export class RandomFaults {
   }
 
   private failSync({ disk }: SimulatedHost): void {
-    disk.troubles.syncFails = true;
+    disk.faults.syncFails = true;
   }
 
   private fillDisk({ disk }: SimulatedHost): void {
-    disk.troubles.full = true;
+    disk.faults.full = true;
     this.cluster.after(this.cluster.between(50, 800), () => {
-      disk.troubles.full = false;
+      disk.faults.full = false;
     });
   }
 
   private slowDisk({ disk }: SimulatedHost): void {
     const { cluster } = this;
-    if (cluster.random() < 0.1) disk.troubles.stallMs = cluster.between(1000, 10_000);
-    else disk.troubles.slowRate = 0.3;
+    if (cluster.random() < 0.1) disk.faults.stallMs = cluster.between(1000, 10_000);
+    else disk.faults.slowRate = 0.3;
     cluster.after(cluster.between(50, 800), () => {
-      disk.troubles.stallMs = 0;
-      disk.troubles.slowRate = 0;
+      disk.faults.stallMs = 0;
+      disk.faults.slowRate = 0;
     });
   }
 

@@ -37,10 +37,10 @@ export class SlowDisks {
     cluster.after(delayMs, () => {
       if (cluster.calm) return;
       const { disk } = this.slow(pick(this.random, this.cluster.hosts.values()));
-      const { syncDelayMs } = disk.troubles;
+      const { syncDelayMs } = disk.faults;
       const forMs = between(this.random, 100, 1500);
       cluster.after(forMs, () => {
-        if (disk.troubles.syncDelayMs === syncDelayMs) disk.troubles.syncDelayMs = undefined;
+        if (disk.faults.syncDelayMs === syncDelayMs) disk.faults.syncDelayMs = undefined;
       });
       this.strikeAfter(between(this.random, 20, 2 * forMs));
     });
@@ -51,7 +51,7 @@ export class SlowDisks {
     const { figures } = this.cluster;
     const every = between(this.random, EVERY_LEAST, EVERY_MOST);
     let syncs = 0;
-    host.disk.troubles.syncDelayMs = () => {
+    host.disk.faults.syncDelayMs = () => {
       if (++syncs % every !== 0) return 0;
       figures.slowSyncs++;
       return between(this.random, DELAY_MS_LEAST, DELAY_MS_MAX);

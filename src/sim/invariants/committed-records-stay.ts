@@ -91,8 +91,8 @@ export function committedRecordsStay(history: CommittedHistory): Invariant {
 
 function requireDurable(node: ObservedReplica, record: LogRecord, nodes: ReadonlyMap<ActorId, ObservedReplica>): void {
   const holds = (actor: ActorId): boolean => {
-    const seat = node.configurationBefore.members?.find((member) => member.actor === actor);
-    return nodes.get(actor)?.storedBy(seat?.replica)[record.index - 1]?.checksum === record.checksum;
+    const configured = node.configurationBefore.members?.find((member) => member.actor === actor);
+    return nodes.get(actor)?.storedBy(configured?.replica)[record.index - 1]?.checksum === record.checksum;
   };
   if (isQuorum(node.configurationBefore, holds)) return;
   const holders = [...nodes.keys()].filter(holds);

@@ -56,14 +56,14 @@ export interface TrueTime {
 export function noEarlyExpiry(time: TrueTime): Invariant {
   const { births } = time;
   const property = 'no event expires early';
-  let inForce: { readonly settings: StreamSettings; untilMs: number }[] = [];
+  let recentSettings: { readonly settings: StreamSettings; untilMs: number }[] = [];
 
   const follow = ({ settings }: { readonly settings: StreamSettings | undefined }): void => {
     const nowMs = time.nowMs();
-    inForce = inForce.filter(({ untilMs }) => untilMs > nowMs - STALE_SETTINGS_MS);
+    recentSettings = recentSettings.filter(({ untilMs }) => untilMs > nowMs - STALE_SETTINGS_MS);
     if (settings === undefined) return;
-    const known = inForce.find((each) => settingsAreEqual(each.settings, settings));
-    if (known === undefined) inForce.push({ settings, untilMs: nowMs });
+    const known = recentSettings.find((each) => settingsAreEqual(each.settings, settings));
+    if (known === undefined) recentSettings.push({ settings, untilMs: nowMs });
     else known.untilMs = nowMs;
   };
 
@@ -73,11 +73,11 @@ export function noEarlyExpiry(time: TrueTime): Invariant {
     const appendedMs = youngest === undefined ? undefined : births.appendedMs(youngest);
     if (youngest === undefined || appendedMs === undefined) return;
     const ageMs = time.nowMs() - appendedMs;
-    const isOld = inForce.some(
+    const isOld = recentSettings.some(
       ({ settings: { maxAgeMs = Number.POSITIVE_INFINITY } }) => ageMs >= maxAgeMs - time.errorMs,
     );
     // Sizes are not tracked here, so any byte limit counts as a valid reason.
-    const isTooMuch = inForce.some(
+    const isTooMuch = recentSettings.some(
       ({ settings: { maxEvents, maxBytes } }) =>
         maxBytes !== undefined || (maxEvents !== undefined && firstCounter <= record.firstCounter - maxEvents),
     );
@@ -85,7 +85,7 @@ export function noEarlyExpiry(time: TrueTime): Invariant {
       throw new Violation(
         property,
         `node ${node.actor} deleted events before ${firstCounter}, but record ${youngest.index} is ${ageMs} ms ` +
-          `old: ${JSON.stringify(inForce)}`,
+          `old: ${JSON.stringify(recentSettings)}`,
       );
     if (!isTooMuch) time.agedOut();
   };

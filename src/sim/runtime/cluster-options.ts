@@ -29,7 +29,7 @@ export interface PlantedBug {
   readonly sending?: (stream: Stream, packet: Packet) => Packet;
   readonly storing?: (requests: readonly PersistRequest[]) => readonly PersistRequest[];
   /** Accepts any outsider that claims a member's ids. */
-  readonly letsOutsidersIn?: boolean;
+  readonly acceptsOutsiders?: boolean;
 }
 
 export interface ClusterOptions {

@@ -183,7 +183,7 @@ export class Cluster {
       }),
       links: {
         send: (envelope) => this.send(envelope, process),
-        tellClock: (to, message) => this.clocks.carry(() => this.links.tellClock(actor, to, message)),
+        sendClockMessage: (to, message) => this.clocks.carry(() => this.links.sendClockMessage(actor, to, message)),
         forward: (to, batch) => this.links.forward(process, to, batch),
       },
       onUnknownGroup: (group) => assert(false, `message for unknown Raft group ${group}`),

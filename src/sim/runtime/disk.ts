@@ -38,7 +38,7 @@ interface PendingOperation {
  */
 export class SimulatedDisk implements Disk {
   readonly root = new SimulatedDirectory();
-  troubles: DiskFaults = { ...NO_FAULTS };
+  faults: DiskFaults = { ...NO_FAULTS };
   /** The time at which the last slow operation completes. */
   busyUntilMs = 0;
   private readonly random: Random;
@@ -73,7 +73,7 @@ export class SimulatedDisk implements Disk {
 
   /** Clears all injected faults. */
   heal(): void {
-    this.troubles = { ...NO_FAULTS };
+    this.faults = { ...NO_FAULTS };
   }
 
   /** Returns the inode at a path, or undefined if there is none. */
@@ -183,18 +183,18 @@ export class SimulatedDisk implements Disk {
 
   /** @internal Like `write`, for an operation that includes an fsync. */
   sync<Result>(action: () => Result): Promise<Result> {
-    return this.operate(action, { carryOut: action }, this.troubles.syncDelayMs?.() ?? 0);
+    return this.operate(action, { carryOut: action }, this.faults.syncDelayMs?.() ?? 0);
   }
 
   /** @internal Throws ENOSPC if the disk is full. */
   requireSpace(): void {
-    if (this.troubles.full) throw systemError('ENOSPC', 'write');
+    if (this.faults.full) throw systemError('ENOSPC', 'write');
   }
 
   /** @internal Throws EIO if this fsync is set to fail. */
   syncOf(file: SimulatedFile | undefined): void {
-    if (!this.troubles.syncFails) return;
-    this.troubles.syncFails = false;
+    if (!this.faults.syncFails) return;
+    this.faults.syncFails = false;
     file?.syncFailed();
     throw systemError('EIO', 'fsync');
   }
@@ -214,7 +214,7 @@ export class SimulatedDisk implements Disk {
   }
 
   private latencyMs(writes: boolean, delayMs: number): number {
-    const { slowRate, stallMs } = this.troubles;
+    const { slowRate, stallMs } = this.faults;
     const slow = stallMs > 0 || (slowRate > 0 && this.random() < slowRate);
     const othersMs = slow ? stallMs + 50 + 750 * this.random() : writes ? 0.2 + 3 * this.random() : 0.05;
     const latencyMs = othersMs + delayMs;

@@ -68,8 +68,8 @@ export class Links {
   /** Notifies a host's process of a link's state after a delay, unless the state has changed by then. */
   notify(host: Host, peer: Host, state: LinkState): void {
     this.options.turns.inputAfter(this.options.notifyDelayMs(), host, (process) => {
-      const isThere = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
-      if (isThere === (state === 'open')) process.linkChanged(peer.speaker, state);
+      const isReachable = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
+      if (isReachable === (state === 'open')) process.linkChanged(peer.identity, state);
     });
   }
 
@@ -79,7 +79,7 @@ export class Links {
     return network.carry(envelope, (each, afterMs) => queue.after(afterMs, () => this.arrived(each)));
   }
 
-  tellClock(from: ActorId, to: ActorId, message: ClockMessage): void {
+  sendClockMessage(from: ActorId, to: ActorId, message: ClockMessage): void {
     const host = this.options.hosts.get(to);
     if (host !== undefined && !this.isCut(from, to))
       this.options.turns.inputAfter(0, host, ({ groups }) => groups?.onClock(from, message));

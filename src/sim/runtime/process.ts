@@ -19,17 +19,17 @@ import type { EventQueue, Schedule } from './time.js';
 /** A machine that runs one node's successive processes. */
 export class Host {
   /** The identity that the node presents to its peers. */
-  readonly speaker: MemberReport;
+  readonly identity: MemberReport;
   process: Process | undefined;
   /** The process is paused until this time, as if it were stopped or its event loop were blocked. */
   pausedUntilMs = 0;
 
-  constructor(speaker: MemberReport) {
-    this.speaker = speaker;
+  constructor(identity: MemberReport) {
+    this.identity = identity;
   }
 
   get actor(): ActorId {
-    return this.speaker.actor;
+    return this.identity.actor;
   }
 
   /** The stream `default`, while a process is running it. */
@@ -85,7 +85,7 @@ export class ProcessScheduler {
 export interface Packet {
   readonly from: ActorId;
   /** The sender's full identity, since actor ids can be reused. */
-  readonly speaker: NodeInstance;
+  readonly identity: NodeInstance;
   readonly to: ActorId;
   /** The intended receiver's instance. Another node with the same actor id would have rejected the link. */
   readonly wanted: string;
@@ -95,7 +95,7 @@ export interface Packet {
 }
 
 /** A node-level heartbeat, which replaces the heartbeats of all quiesced Raft groups. */
-export interface NodeHeartbeat extends Pick<Packet, 'from' | 'speaker' | 'to' | 'wanted'> {
+export interface NodeHeartbeat extends Pick<Packet, 'from' | 'identity' | 'to' | 'wanted'> {
   readonly message: undefined;
 }
 
@@ -112,10 +112,10 @@ export interface ForwardedBatch {
 export interface ProcessLinks {
   /** Returns false if the link is known to be down. */
   send(envelope: NodeMessage): boolean;
-  tellClock(to: ActorId, message: ClockMessage): void;
+  sendClockMessage(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
   /** Omitted if every node has every stream. */
-  readonly hasLetGo?: ReconcilingLinks['hasLetGo'];
+  readonly confirmsRemoval?: ReconcilingLinks['confirmsRemoval'];
 }
 
 type ReconcilingLinks = Parameters<Replication['reconcile']>[0]['links'];
@@ -151,7 +151,7 @@ export class Process {
   private replication: Replication | undefined;
   private storage: ReplicationOptions['storage'] | undefined;
   /** The last reported link state of each peer. */
-  private readonly peers = new Map<ActorId, { readonly speaker: MemberReport; readonly state: LinkState }>();
+  private readonly peers = new Map<ActorId, { readonly identity: MemberReport; readonly state: LinkState }>();
   private readonly options: ProcessOptions;
   private hasFailed = false;
 
@@ -191,11 +191,11 @@ export class Process {
   loadGroups(storage: ReplicationOptions['storage']): Replication {
     const replication = new Replication({
       ...this.options,
-      self: this.host.speaker,
+      self: this.host.identity,
       storage,
       transport: this.transport(),
       clock: this.clock,
-      activeVersion: { current: this.host.speaker.versions.highest },
+      activeVersion: { current: this.host.identity.versions.highest },
       onFatal: (error) => this.fail(error),
     });
     this.replication = replication;
@@ -207,8 +207,8 @@ export class Process {
     const { founding, replaceAfterMs, links } = this.options;
     this.replication?.start();
     if (founding === undefined) return;
-    const asked = links.hasLetGo === undefined ? {} : { hasLetGo: links.hasLetGo };
-    const heard = { isLinkedWith: (seat: NodeInstance) => this.isLinkedWith(seat), callers: () => this.callers() };
+    const asked = links.confirmsRemoval === undefined ? {} : { confirmsRemoval: links.confirmsRemoval };
+    const heard = { isLinkedWith: (node: NodeInstance) => this.isLinkedWith(node), callers: () => this.callers() };
     this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...asked }, logger: SILENT });
   }
 
@@ -216,26 +216,26 @@ export class Process {
 
   receive(envelope: NodeMessage): void {
     const { groups } = this;
-    if (groups === undefined || envelope.wanted !== this.host.speaker.instance) return;
-    const { from, speaker, message } = envelope;
+    if (groups === undefined || envelope.wanted !== this.host.identity.instance) return;
+    const { from, identity, message } = envelope;
     groups.onHeard(from);
-    if (message !== undefined && mayReceive(message, speaker, groups.seatOf(envelope.group, from)))
+    if (message !== undefined && mayReceive(message, identity, groups.configuredNode(envelope.group, from)))
       groups.onMessage(from, envelope.group, message, envelope.records);
   }
 
-  linkChanged(speaker: MemberReport, state: LinkState): void {
-    this.peers.set(speaker.actor, { speaker, state });
-    this.groups?.onLink(speaker.actor, state);
+  linkChanged(identity: MemberReport, state: LinkState): void {
+    this.peers.set(identity.actor, { identity, state });
+    this.groups?.onLink(identity.actor, state);
     this.replication?.peerCalled();
   }
 
   isLinkedWith({ actor, instance }: NodeInstance): boolean {
     const peer = this.peers.get(actor);
-    return peer?.state === 'open' && peer.speaker.instance === instance;
+    return peer?.state === 'open' && peer.identity.instance === instance;
   }
 
   callers(): MemberReport[] {
-    return [...this.peers.values()].filter(({ state }) => state === 'open').map(({ speaker }) => speaker);
+    return [...this.peers.values()].filter(({ state }) => state === 'open').map(({ identity }) => identity);
   }
 
   // Termination
@@ -260,16 +260,21 @@ export class Process {
 
   private transport(): NodeTransport {
     const { links } = this.options;
-    const { speaker } = this.host;
-    const envelope = (peer: MemberReport) => ({ from: speaker.actor, speaker, to: peer.actor, wanted: peer.instance });
+    const { identity } = this.host;
+    const envelope = (peer: MemberReport) => ({
+      from: identity.actor,
+      identity,
+      to: peer.actor,
+      wanted: peer.instance,
+    });
     const openTo = (to: ActorId): MemberReport | undefined => {
       const peer = this.peers.get(to);
-      return this.isAlive && peer?.state === 'open' ? peer.speaker : undefined;
+      return this.isAlive && peer?.state === 'open' ? peer.identity : undefined;
     };
     return {
       send: (to, group, message, records) => {
         const peer = openTo(to);
-        if (peer === undefined || !maySend(message, peer, this.groups?.seatOf(group, to))) return false;
+        if (peer === undefined || !maySend(message, peer, this.groups?.configuredNode(group, to))) return false;
         return links.send({ ...envelope(peer), group, message, records });
       },
       forward: async (to, group, command) => {
@@ -282,7 +287,7 @@ export class Process {
         if (peer !== undefined) links.send({ ...envelope(peer), message: undefined });
       },
       sendClock: (to, message) => {
-        if (openTo(to) !== undefined) links.tellClock(to, message);
+        if (openTo(to) !== undefined) links.sendClockMessage(to, message);
       },
     };
   }

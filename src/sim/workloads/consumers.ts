@@ -118,13 +118,13 @@ class GroupMember {
       const { consumers } = stream;
       if (stream.state.groups.get(GROUP) === undefined)
         await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position: 0 });
-      const seat = await consumers.join(GROUP, {
+      const handle = await consumers.join(GROUP, {
         address: 'member',
         follows: () => this.deployment?.isOld === false,
         deliver: (deliveries) => {
           for (const delivery of deliveries) {
             this.hold(delivery, stream, process.clock.nowMs());
-            this.take(host, stream, seat, delivery);
+            this.take(host, stream, handle, delivery);
           }
           return undefined;
         },
@@ -133,7 +133,7 @@ class GroupMember {
           this.process = undefined;
         },
       });
-      seat.grant(CREDIT);
+      handle.grant(CREDIT);
     } catch (error) {
       this.process = undefined;
       this.failed(error);
@@ -162,7 +162,7 @@ class GroupMember {
       if (member === this && id === (delivery ?? id)) this.leases.delete(key);
   }
 
-  private take(host: SimulatedHost, stream: Stream, seat: ConsumerHandle, delivery: Delivery): void {
+  private take(host: SimulatedHost, stream: Stream, handle: ConsumerHandle, delivery: Delivery): void {
     const { cluster } = this;
     const { term } = stream.group;
     const { appliedIndex } = stream.state;
@@ -178,35 +178,36 @@ class GroupMember {
     if (this.deployment !== undefined && this.deployment.random() < 0.05)
       cluster.turns.inputAfter(0, host, () => void this.reorder(stream));
     const isSilent = !cluster.calm && this.random() < 0.05;
-    if (isSilent) seat.grant(1);
-    else cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.answer(seat, delivery)));
+    if (isSilent) handle.grant(1);
+    else
+      cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.answer(handle, delivery)));
   }
 
   /** Settles a delivery. Never rejects, because the event is redelivered on failure. */
-  private async answer(seat: ConsumerHandle, { id, event }: Delivery): Promise<void> {
+  private async answer(handle: ConsumerHandle, { id, event }: Delivery): Promise<void> {
     const { acknowledgements, calm } = this.cluster;
     this.release(id);
-    if (this.deployment?.isOld === true && this.deployment.random() < 0.2) return await this.decline(seat, id);
+    if (this.deployment?.isOld === true && this.deployment.random() < 0.2) return await this.decline(handle, id);
     const drawn = calm ? 0 : this.random();
     const nothing = { acknowledged: [], refused: [], extended: [] };
     const body = drawn > 0.75 && drawn < 0.9 ? this.answerTo(event.id) : undefined;
     if (body !== undefined) acknowledgements.sent(body);
     try {
       if (drawn < 0.9) {
-        const place = await seat.settle({ ...nothing, acknowledged: [id], batch: body && { body } });
+        const place = await handle.settle({ ...nothing, acknowledged: [id], batch: body && { body } });
         if (body !== undefined && place !== undefined)
           this.cluster.defer(() => acknowledgements.acknowledged(body, place));
-      } else await seat.settle({ ...nothing, refused: [drawn < 0.98 ? { id } : { id, parkedFor: 'chance' }] });
+      } else await handle.settle({ ...nothing, refused: [drawn < 0.98 ? { id } : { id, parkedFor: 'chance' }] });
     } catch (error) {
       if (body !== undefined) this.cluster.defer(() => acknowledgements.rejected(body, error));
     }
-    seat.grant(1);
+    handle.grant(1);
   }
 
-  private async decline(seat: ConsumerHandle, id: number): Promise<void> {
+  private async decline(handle: ConsumerHandle, id: number): Promise<void> {
     const refused = [{ id, isReleased: true, isDeclined: true }];
-    await seat.settle({ acknowledged: [], refused, extended: [] }).catch((error: unknown) => this.failed(error));
-    seat.grant(1);
+    await handle.settle({ acknowledged: [], refused, extended: [] }).catch((error: unknown) => this.failed(error));
+    handle.grant(1);
   }
 
   /**

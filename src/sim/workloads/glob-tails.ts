@@ -96,7 +96,7 @@ class GlobTail {
     const { cluster } = this;
     const running = [...cluster.hosts.values()].filter(({ process }) => process !== undefined);
     // Prefer slow disks, where reads see records that are committed but not yet locally durable.
-    const slow = running.filter(({ disk }) => disk.troubles.syncDelayMs !== undefined);
+    const slow = running.filter(({ disk }) => disk.faults.syncDelayMs !== undefined);
     const hosts = slow.length > 0 && this.random() < 0.5 ? slow : running;
     const host = hosts[this.below(hosts.length)];
     if (this.restartsOnSwitch && !cluster.calm) this.next = logIndex(1);

@@ -100,8 +100,8 @@ export class Operators {
     if (spare !== undefined && (isDeserted || members.length < this.options.membersLeast)) this.addMember(spare);
   }
 
-  private isMember({ speaker }: SimulatedHost): boolean {
-    return this.cluster.state.members.some((member) => sameInstance(member, speaker));
+  private isMember({ identity }: SimulatedHost): boolean {
+    return this.cluster.state.members.some((member) => sameInstance(member, identity));
   }
 
   private changeAtRandom(): void {

@@ -219,7 +219,7 @@ export class NodeDirectory {
     this.watch();
     if (begun === undefined) throw found.clusterId === undefined ? why : singleNodeCorruptionError(why, this.path);
     await this.change(() => withNextBoot(begun.identity));
-    return begun.aside;
+    return begun.quarantinePath;
   }
 
   /** Verifies `identity` and `known-members`, and rewrites them from memory if they differ. */

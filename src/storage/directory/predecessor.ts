@@ -45,12 +45,15 @@ export async function resync(
   nodePath: string,
   former: FormerNode,
   reason: string,
-): Promise<{ readonly identity: NodeIdentity; readonly aside: string | undefined } | undefined> {
+): Promise<{ readonly identity: NodeIdentity; readonly quarantinePath: string | undefined } | undefined> {
   const predecessor = predecessorOf(former, reason);
   if (predecessor === undefined) return undefined;
-  const aside = await quarantineAllGroups(nodePath, groupsPathOf(nodePath));
+  const quarantinePath = await quarantineAllGroups(nodePath, groupsPathOf(nodePath));
   const { format } = former.found ?? {};
-  return { identity: { ...newIdentity(former.actor), ...(format !== undefined && { format }), predecessor }, aside };
+  return {
+    identity: { ...newIdentity(former.actor), ...(format !== undefined && { format }), predecessor },
+    quarantinePath,
+  };
 }
 
 function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: string): Predecessor | undefined {
@@ -96,12 +99,12 @@ export async function nextQuarantinePath(disk: Disk, nodePath: string): Promise<
  * groups.
  */
 async function quarantineAllGroups(nodePath: string, groupsPath: string): Promise<string | undefined> {
-  const aside = await nextQuarantinePath(nodeDisk, nodePath);
+  const quarantinePath = await nextQuarantinePath(nodeDisk, nodePath);
   const present = await hasEntries(groupsPath);
-  if (present) await nodeDisk.rename(groupsPath, aside);
+  if (present) await nodeDisk.rename(groupsPath, quarantinePath);
   await mkdir(groupsPath, { recursive: true, mode: 0o700 });
   await nodeDisk.syncDirectory(nodePath);
-  return present ? aside : undefined;
+  return present ? quarantinePath : undefined;
 }
 
 /** A quarantine directory, `damaged-<n>/`. */

@@ -52,7 +52,7 @@ export class BallastFile {
   private replayBytes = 0;
   private freedForReplay = 0;
   private used = false;
-  private isScarce = false;
+  private isSpaceLow = false;
   private readonly sizeChanges = new SerialQueue();
 
   private constructor({ nodePath, onUsed, measure = diskSpaceOf }: BallastFileOptions, size: number) {
@@ -89,12 +89,12 @@ export class BallastFile {
 
   /** Whether the disk was almost full at the last measurement. */
   get isTight(): boolean {
-    return this.isScarce;
+    return this.isSpaceLow;
   }
 
   async freeBytes(): Promise<number> {
     const { freeBytes } = await this.measure(this.nodePath);
-    this.isScarce = freeBytes < LIMITS.runningSpareBytes / 2;
+    this.isSpaceLow = freeBytes < LIMITS.runningSpareBytes / 2;
     return freeBytes;
   }
 

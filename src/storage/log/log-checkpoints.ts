@@ -209,15 +209,15 @@ export class LogCheckpoints {
    */
   private async stateAt(index: LogIndex): Promise<StateMachine> {
     const [first, ...later] = this.parts.segments.all.filter(({ before }) => before.index <= index);
-    const unsound: CheckpointPlace[] = [];
+    const corrupt: CheckpointPlace[] = [];
     let state: StateMachine | undefined;
     for (const place of later.reverse()) {
       state = await unlessDataLoss(this.decodedAt(place));
       if (state !== undefined) break;
-      unsound.unshift(place);
+      corrupt.unshift(place);
     }
     state ??= await this.decodedAt(present(first, `no checkpoint before record ${index + 1}`));
-    for (const place of unsound) {
+    for (const place of corrupt) {
       await this.replay(state, place.before.index);
       await this.write(place, state.encode());
     }

@@ -56,8 +56,8 @@ export class GroupShare {
 
   /** The maximum number of event bytes to buffer from one log read. */
   quota(demand: Demand): number {
-    const isAmple = demand !== 'reserve' && this.memory.bytes < LIMITS.groupsBytes;
-    return isAmple ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;
+    const hasRoom = demand !== 'reserve' && this.memory.bytes < LIMITS.groupsBytes;
+    return hasRoom ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;
   }
 
   /** Charges the read buffer to the budget during the read, and the returned events afterwards. */

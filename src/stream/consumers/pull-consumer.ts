@@ -62,8 +62,8 @@ export class PullConsumer {
    * Rejects if the consumer group stops.
    */
   async pull({ limit, waitMs }: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
-    const seat = await this.handle;
-    this.resetIdleTimer(seat);
+    const handle = await this.handle;
+    this.resetIdleTimer(handle);
     if (signal?.aborted === true) return [];
     return await new Promise((resolve, reject) => {
       const pull: Pull = {
@@ -73,27 +73,27 @@ export class PullConsumer {
           timer.cancel();
           signal?.removeEventListener('abort', giveUp);
           // The leases of these deliveries start now, so the consumer must not leave before they have expired.
-          if (deliveries.length > 0) this.resetIdleTimer(seat);
+          if (deliveries.length > 0) this.resetIdleTimer(handle);
           if (error === undefined) resolve(deliveries);
           else reject(error);
         },
       };
       const giveUp = (): void => {
         pull.end([]);
-        this.updateCredit(seat);
+        this.updateCredit(handle);
       };
       const timer = this.options.clock.after(Math.max(waitMs, this.waitMsMin), giveUp);
       this.waitMsMin = 0;
       signal?.addEventListener('abort', giveUp);
       this.pulls.add(pull);
-      this.updateCredit(seat);
+      this.updateCredit(handle);
     });
   }
 
   async settle(settlement: Settlement): Promise<void> {
-    const seat = await this.handle;
-    this.resetIdleTimer(seat);
-    await seat.settle(settlement);
+    const handle = await this.handle;
+    this.resetIdleTimer(handle);
+    await handle.settle(settlement);
   }
 
   /** Distributes deliveries among the pending pulls. There are never more deliveries than the pulls requested. */
@@ -106,23 +106,23 @@ export class PullConsumer {
       given += part.length;
       pull.end(part);
     }
-    void this.handle.then((seat) => this.updateCredit(seat));
+    void this.handle.then((handle) => this.updateCredit(handle));
   }
 
-  private updateCredit(seat: ConsumerHandle): void {
+  private updateCredit(handle: ConsumerHandle): void {
     let wanted = 0;
     for (const { limit } of this.pulls) wanted += limit;
     wanted = Math.min(wanted, LIMITS.groupMemberEvents);
-    if (wanted !== this.credit) seat.grant(wanted - this.credit);
+    if (wanted !== this.credit) handle.grant(wanted - this.credit);
     this.credit = wanted;
   }
 
   /** Restarts the idle timer. By the time this consumer leaves, all of its leases have expired. */
-  private resetIdleTimer(seat: ConsumerHandle): void {
+  private resetIdleTimer(handle: ConsumerHandle): void {
     this.idleTimer?.cancel();
     this.idleTimer = this.options.clock.after(this.leaseMs, () => {
-      if (this.pulls.size > 0) return this.resetIdleTimer(seat);
-      seat.leave();
+      if (this.pulls.size > 0) return this.resetIdleTimer(handle);
+      handle.leave();
       this.options.onLeft();
     });
   }

@@ -11,7 +11,7 @@ import {
   streamNamed,
   streamOf,
 } from '../../../src/machine/cluster/index.js';
-import { applied, apply, LEADER, member, takeIn } from './fixture.js';
+import { addMember, applied, apply, LEADER, member } from './fixture.js';
 
 const DEFAULT = { name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) };
 
@@ -76,8 +76,8 @@ test('a hundred streams are spread evenly', () => {
 test('an under-replicated stream gains replicas as members join', () => {
   const machine = applied(foundedBy(1), create('a'), create('b', 1));
   assert.deepEqual(placesIn(machine.state), [[1], [1]]);
-  apply(machine, takeIn(member(2), 5));
-  apply(machine, takeIn(member(3), 6));
+  apply(machine, addMember(member(2), 5));
+  apply(machine, addMember(member(3), 6));
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3], [1]]);
 });
 
@@ -103,7 +103,7 @@ test('a joining member gets an even share of replicas with minimal movement', ()
     [7, 300 / 7],
   ] as const) {
     const before = placesIn(machine.state);
-    apply(machine, takeIn(member(actor), 10 + actor));
+    apply(machine, addMember(member(actor), 10 + actor));
     const after = placesIn(machine.state);
     const moved = after.flatMap((replicas, at) => replicas.filter((each) => !before[at]?.includes(each)));
     assert.ok(Math.abs(moved.length - share) <= 1, `${moved.length} replicas moved, the share is ${share}`);
@@ -125,7 +125,7 @@ test('a joining member gets an even share of replicas with minimal movement', ()
 test("a stream's founders stay fixed, and replicas added later are tracked separately", () => {
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'), clusterCommand('member-leaving', LEADER, member(1)));
   assert.deepEqual(streamNamed(machine.state, 'a')?.placement?.later, [4]);
-  apply(machine, takeIn(member(1), 5, member(1).instance));
+  apply(machine, addMember(member(1), 5, member(1).instance));
   apply(machine, clusterCommand('member-leaving', LEADER, member(2)));
   const { replicas, founders, later } = streamNamed(machine.state, 'a')?.placement ?? assert.fail();
   assert.deepEqual([replicas, founders.map(({ actor }) => actor), later], [[3, 4], [1, 2, 3], [4]]);
@@ -141,13 +141,13 @@ test("a leaving member's replicas move to others, or stay until another member i
   assert.deepEqual(placesIn(machine.state), [[2, 3, 4], [4]]);
   for (const actor of [2, 3, 4]) apply(machine, clusterCommand('member-leaving', LEADER, member(actor)));
   assert.deepEqual(placesIn(machine.state), [[4], [4]], 'the last replica is kept');
-  apply(machine, takeIn(member(5), 9));
+  apply(machine, addMember(member(5), 9));
   assert.deepEqual(placesIn(machine.state), [[5], [5]]);
 });
 
 test("a resynced node keeps its predecessor's replicas", () => {
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'));
-  apply(machine, takeIn(member(2, 'f'.repeat(32)), 7, member(2).instance));
+  apply(machine, addMember(member(2, 'f'.repeat(32)), 7, member(2).instance));
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3]]);
 });
 

@@ -7,7 +7,7 @@ import {
   type ClusterMachine,
   clusterCommand,
 } from '../../../src/machine/cluster/index.js';
-import { applied, LEADER, member, takeIn } from './fixture.js';
+import { addMember, applied, LEADER, member } from './fixture.js';
 
 const founded = (...more: readonly ClusterCommand[]): ClusterMachine =>
   applied(
@@ -23,17 +23,17 @@ function decided(command: ClusterCommand, machine = founded()): string {
 
 test('adds a node only if its actor id is unused, or held by the same instance or its predecessor', () => {
   const successor = member(2, 'f'.repeat(32));
-  assert.equal(decided(takeIn(member(3), 1)), 'append');
-  assert.equal(decided(takeIn(member(2), 1)), 'append');
-  assert.equal(decided(takeIn(successor, 1)), 'FOREIGN_NODE');
-  assert.equal(decided(takeIn(successor, 1, 'e'.repeat(32))), 'FOREIGN_NODE');
-  assert.equal(decided(takeIn(successor, 1, member(2).instance)), 'append');
+  assert.equal(decided(addMember(member(3), 1)), 'append');
+  assert.equal(decided(addMember(member(2), 1)), 'append');
+  assert.equal(decided(addMember(successor, 1)), 'FOREIGN_NODE');
+  assert.equal(decided(addMember(successor, 1, 'e'.repeat(32))), 'FOREIGN_NODE');
+  assert.equal(decided(addMember(successor, 1, member(2).instance)), 'append');
 });
 
 test('rejects a join voucher whose index is not above that of the latest voucher', () => {
-  const machine = founded(takeIn(member(3), 9));
-  assert.equal(decided(takeIn(member(4), 9), machine), 'MEMBERSHIP_CHANGING');
-  assert.equal(decided(takeIn(member(4), 10), machine), 'append');
+  const machine = founded(addMember(member(3), 9));
+  assert.equal(decided(addMember(member(4), 9), machine), 'MEMBERSHIP_CHANGING');
+  assert.equal(decided(addMember(member(4), 10), machine), 'append');
 });
 
 test('only a member can leave, and the last one cannot', () => {
@@ -47,7 +47,7 @@ test('only a member can leave, and the last one cannot', () => {
 test('a command waits until the previous one is applied', () => {
   const admission = new ClusterAdmission();
   const machine = founded();
-  const first = takeIn(member(3), 4);
+  const first = addMember(member(3), 4);
   assert.equal(admission.decide(first, machine).kind, 'append');
   admission.appended(first, { index: logIndex(2), firstCounter: counter(1) });
   assert.deepEqual(admission.decide(clusterCommand('member-leaving', LEADER, member(3)), machine), {

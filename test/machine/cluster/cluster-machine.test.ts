@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, groupId, logIndex, term } from '../../../src/base/index.js';
 import { ClusterMachine, clusterCommand } from '../../../src/machine/cluster/index.js';
-import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
+import { addMember, applied, apply, LEADER, member, voucher } from './fixture.js';
 
 const CLUSTER = 'c'.repeat(32);
 const STREAMS = [{ name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) }];
@@ -15,7 +15,7 @@ const FOUNDING = clusterCommand('cluster', LEADER, {
 const actorsOf = (machine: ClusterMachine): number[] => machine.state.members.map(({ actor }) => actor);
 
 test('a repeated founding record is ignored, and one with a new cluster id replaces the state', () => {
-  const machine = applied(FOUNDING, takeIn(member(3), 5));
+  const machine = applied(FOUNDING, addMember(member(3), 5));
   const { state } = machine;
   assert.deepEqual(actorsOf(machine), [1, 2, 3], 'ascending by actor');
   apply(machine, FOUNDING);
@@ -35,7 +35,7 @@ test('a repeated founding record is ignored, and one with a new cluster id repla
 
 test('an added node replaces the member with the same actor id, and its join voucher is stored', () => {
   const other = member(2, 'f'.repeat(32));
-  const { state } = applied(FOUNDING, takeIn(other, 7));
+  const { state } = applied(FOUNDING, addMember(other, 7));
   assert.deepEqual(state.members, [member(1), other]);
   assert.deepEqual(state.vouchers, [voucher(other, 7)]);
 });
@@ -62,7 +62,7 @@ test('the active version never decreases', () => {
 });
 
 test('a decoded state equals the original and applies further records identically', () => {
-  const machine = applied(FOUNDING, takeIn({ ...member(3), address: 'nœud3:3000' }, 5));
+  const machine = applied(FOUNDING, addMember({ ...member(3), address: 'nœud3:3000' }, 5));
   const decoded = ClusterMachine.decode(machine.encode());
   assert.deepEqual(decoded.state, machine.state);
   for (const each of [machine, decoded]) apply(each, clusterCommand('member-leaving', LEADER, member(1)));

@@ -17,7 +17,7 @@ export const member = (actor: number, instance = String(actor).repeat(32).slice(
 
 export const voucher = (of: Member, index: number): Voucher => ({ ...of, index, by: 'key', signature: 'signature' });
 
-export const takeIn = (taken: Member, index: number, predecessor?: string): MemberCommand =>
+export const addMember = (taken: Member, index: number, predecessor?: string): MemberCommand =>
   memberCommand(LEADER, { member: taken, voucher: voucher(taken, index) }, predecessor);
 
 /** Returns a new state machine with each command applied as a separate record. */

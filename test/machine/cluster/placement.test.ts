@@ -13,7 +13,7 @@ import {
   streamNamed,
   successorsOf,
 } from '../../../src/machine/cluster/index.js';
-import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
+import { addMember, applied, apply, LEADER, member, voucher } from './fixture.js';
 
 const create = (name: string, replicas = 3, storedMebibytes: StoredMebibytes = {}): ClusterCommand =>
   clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, unreachable: [], storedMebibytes });
@@ -89,7 +89,7 @@ for (const [members, streams] of [
   test(`${streams} streams stay balanced as a cluster grows from 1 to ${members} members and shrinks again`, () => {
     const machine = clusterOf(1, streams);
     for (let joining = 2; joining <= members; joining++)
-      requireFewMoves(machine, takeIn(member(joining), joining), `with ${joining} members`);
+      requireFewMoves(machine, addMember(member(joining), joining), `with ${joining} members`);
     for (let leaving = 1; leaving < members; leaving++)
       requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(leaving)), `without ${leaving} members`);
   });
@@ -115,7 +115,7 @@ test("streams stay balanced and few replicas move, whatever the members' stored 
       apply(machine, create(`stream-${made}`, 3, stored));
       requireEven(machine.state, `seed ${seed}, stream ${made}`);
     }
-    requireFewMoves(machine, takeIn(member(10), 10), `seed ${seed}, a join`);
+    requireFewMoves(machine, addMember(member(10), 10), `seed ${seed}, a join`);
     requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(1)), `seed ${seed}, a removal`);
   }
 });
@@ -158,7 +158,7 @@ test('streams without a majority are not moved, even off overloaded members', ()
 
 test('streams move back to their old members if two new members fail before copying them', () => {
   const machine = clusterOf(3, 20);
-  for (const actor of [4, 5]) apply(machine, takeIn(member(actor), actor));
+  for (const actor of [4, 5]) apply(machine, addMember(member(actor), actor));
   const unreachable = [4, 5].map(actorId);
   for (const actor of [4, 5])
     apply(machine, clusterCommand('member-away', LEADER, { ...member(actor), isAway: true, unreachable }));
@@ -167,7 +167,7 @@ test('streams move back to their old members if two new members fail before copy
 
 test('adding a member also rebalances replicas from a new member that has not connected yet', () => {
   const machine = clusterOf(3, 100);
-  apply(machine, takeIn(member(4), 4));
+  apply(machine, addMember(member(4), 4));
   const next = member(5);
   apply(machine, memberCommand(LEADER, { member: next, voucher: voucher(next, 5), unreachable: [actorId(4)] }));
   assert.deepEqual(loadsOf(machine.state).replicas, [60, 60, 60, 60, 60]);
@@ -188,7 +188,7 @@ test('random member changes and deletions keep the placement balanced with few m
         ({ placement }) => placement !== undefined && streams.length > 15 && below(5) === 0,
       );
       const commands = [
-        takeIn(member(10 + step), 10 + step),
+        addMember(member(10 + step), 10 + step),
         ...(there.length > 5 ? [clusterCommand('member-leaving', LEADER, member(actor)), away(actor)] : []),
         ...(gone === undefined ? [] : [away(gone.actor, false)]),
         BALANCE,

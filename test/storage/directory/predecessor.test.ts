@@ -32,8 +32,8 @@ async function memberOfThree(t: TestContext): Promise<{ dir: string; path: strin
 test('a resync quarantines the Raft groups and records the old identity as predecessor', async (t) => {
   const { dir, path, instance, secret } = await memberOfThree(t);
   const directory = await open(dir);
-  const aside = await directory.resync(new FlotillaError('DATA_LOSS', 'the marker is gone'));
-  assert.equal(aside, join(path, 'damaged-1'));
+  const quarantinePath = await directory.resync(new FlotillaError('DATA_LOSS', 'the marker is gone'));
+  assert.equal(quarantinePath, join(path, 'damaged-1'));
   const { identity } = directory;
   assert.notEqual(identity.instance, instance);
   assert.equal(identity.clusterId, undefined);

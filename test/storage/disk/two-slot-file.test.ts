@@ -70,7 +70,7 @@ test('a value read at startup survives a power cut, even after a failed fsync', 
     const file = await TwoSlotFile.open<string>(disk, '/slots');
     file.writeUnsynced('one');
     if (seed % 2 === 0) {
-      disk.troubles.syncFails = true;
+      disk.faults.syncFails = true;
       await assert.rejects(file.sync(), /EIO/);
     }
     disk.crash(false);

@@ -330,10 +330,10 @@ async function crashAtRandom(): Promise<void> {
     for (let crash = 0; crash < 6; crash++) {
       for (const group of groups) group.work().catch((error: unknown) => failures.push(error));
       await node.step(random() * 1200);
-      if (random() < 0.2) node.disk.troubles.syncFails = true;
+      if (random() < 0.2) node.disk.faults.syncFails = true;
       await node.step(random() * 40);
       const isBroken = failures.length > 0;
-      node.disk.troubles.syncFails = false;
+      node.disk.faults.syncFails = false;
       node.crash(random() < 0.7 || isBroken);
       if (node.disk.find(RECORDS) !== undefined) journaled++;
       // Also crash during startup.

@@ -41,7 +41,7 @@ export class SimulatedNode {
     this.disk = new SimulatedDisk(this.queue, random);
     this.disk.root.make('groups', new SimulatedDirectory());
     this.disk.root.sync();
-    this.disk.troubles.syncDelayMs = () => {
+    this.disk.faults.syncDelayMs = () => {
       this.syncs++;
       return 0;
     };

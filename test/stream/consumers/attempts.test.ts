@@ -16,7 +16,7 @@ for (const kind of ['tracking', undefined] as const)
       const member = await group.join(40, kind);
       while (member.inbox.length > 0 && !member.inbox.some(isPoison))
         await group.settle(member, { acknowledged: idsOf(member.inbox.splice(0)) });
-      member.seat.leave();
+      member.handle.leave();
       await group.cluster.advance(LIMITS.abandonedGroupMs + 100);
     }
     assert.deepEqual([group.state.acknowledged, group.state.parked], [48, 2]);

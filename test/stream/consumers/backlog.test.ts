@@ -48,7 +48,7 @@ test('parked and replayed events are counted while their copies are retained', a
   await group.append(jobs(6));
   const member = await group.join();
   await group.work(member, () => true);
-  member.seat.leave();
+  member.handle.leave();
   await group.retain(4);
   assert.equal((await group.figures()).parked, 4);
   await group.run(

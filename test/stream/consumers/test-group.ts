@@ -13,7 +13,7 @@ import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
 
 export interface TestConsumer {
-  readonly seat: ConsumerHandle;
+  readonly handle: ConsumerHandle;
   /** Deliveries that the test has not taken yet. */
   readonly inbox: Delivery[];
 }
@@ -79,16 +79,16 @@ export class TestGroup {
       follows: () => true,
       ended: () => undefined,
     };
-    const seat = await this.run(this.stream.consumers.join('a', port));
-    seat.grant(credit);
+    const handle = await this.run(this.stream.consumers.join('a', port));
+    handle.grant(credit);
     await this.cluster.settle();
-    return { seat, inbox };
+    return { handle, inbox };
   }
 
-  async settle({ seat }: TestConsumer, answers: Partial<Settlement>): Promise<void> {
+  async settle({ handle }: TestConsumer, answers: Partial<Settlement>): Promise<void> {
     const settlement = { acknowledged: [], refused: [], extended: [], ...answers };
-    seat.grant(settlement.acknowledged.length + settlement.refused.length);
-    await this.run(seat.settle(settlement));
+    handle.grant(settlement.acknowledged.length + settlement.refused.length);
+    await this.run(handle.settle(settlement));
   }
 
   /** Acknowledges events until none arrive, and returns their counters. Stuck ones are retried after `retryMs`. */

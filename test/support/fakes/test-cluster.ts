@@ -119,15 +119,15 @@ export class TestCluster {
     return present(this.node(actor).streams.get(groupId(group)), `node ${actor} has no stream ${group}`);
   }
 
-  /** Starts a node from its disk. Pass `speaker` to start a different instance under the same actor id. */
-  start(actor: number, speaker: Partial<MemberReport> = {}): TestNode {
+  /** Starts a node from its disk. Pass `identity` to start a different instance under the same actor id. */
+  start(actor: number, identity: Partial<MemberReport> = {}): TestNode {
     const { random, quiescence = false, reconciles, cacheBytes = 1024 * 1024 } = this.options;
     const storage = new MemoryStreamStorage(
       present(this.disks.get(actorId(actor)), `there is no node ${actor}`),
       MACHINES,
     );
     storage.segmentBytes = this.options.segmentBytes ?? storage.segmentBytes;
-    const node = new TestNode({ ...memberOf(actorId(actor)), versions: SUPPORTED_VERSIONS, ...speaker }, storage);
+    const node = new TestNode({ ...memberOf(actorId(actor)), versions: SUPPORTED_VERSIONS, ...identity }, storage);
     let drawn = 0;
     const process: Process = new Process({
       host: node,
@@ -149,9 +149,11 @@ export class TestCluster {
       }),
       links: {
         send: (letter) => this.links.send(letter),
-        tellClock: (to, message) => this.receivesClockChecks(to) && this.links.tellClock(node.actor, to, message),
+        sendClockMessage: (to, message) =>
+          this.receivesClockChecks(to) && this.links.sendClockMessage(node.actor, to, message),
         forward: (to, batch) => this.links.forward(process, to, batch),
-        hasLetGo: async (to, seat, group) => (await this.nodes.get(to)?.running.part?.hasLetGo(seat, group)) === true,
+        confirmsRemoval: async (to, node, group) =>
+          (await this.nodes.get(to)?.running.part?.confirmsRemoval(node, group)) === true,
       },
       onUnknownGroup: (group) => node.unknownGroups.push(group),
       onFailed: (error) => node.fatal.push(error),
@@ -327,8 +329,8 @@ export class TestNode extends Host {
   /** The fatal errors that the node reported. */
   readonly fatal: unknown[] = [];
 
-  constructor(speaker: MemberReport, storage: MemoryStreamStorage) {
-    super(speaker);
+  constructor(identity: MemberReport, storage: MemoryStreamStorage) {
+    super(identity);
     this.storage = storage;
   }
 

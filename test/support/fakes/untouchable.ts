@@ -30,7 +30,7 @@ export function stubService(): Service {
     space: untouchable('space'),
     storage: untouchable('storage'),
     view: untouchable('view'),
-    askNode: untouchable('askNode'),
+    fetchNodeStatus: untouchable('fetchNodeStatus'),
     reports: untouchable('reports'),
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
