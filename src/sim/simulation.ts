@@ -73,6 +73,7 @@ export class Simulation {
     const staleRandom = seededRandom(seed ^ STALE_FILES);
     const withStaleFiles = (share: number): boolean =>
       bug === undefined ? staleRandom() < share : bug.concernsStaleFiles === true;
+    const hasStaleFiles = withStaleFiles(0.5);
     this.cluster = new Cluster({
       seed,
       random: this.random,
@@ -82,7 +83,7 @@ export class Simulation {
       cacheBytes: Math.floor(512 * 2 ** (10 * this.random())),
       quiescence: this.quiescence,
       sparseHeartbeats: seed % 4 === 3,
-      usesJournal: withStaleFiles(0.5),
+      usesJournal: withStaleFiles(hasStaleFiles ? 0.8 : 0.3),
       figures: this.figures,
       bug,
     });
@@ -104,7 +105,7 @@ export class Simulation {
     if (!faults.damages && (bug === undefined || bug.concernsQuarantine === true))
       this.losses = new ReplicaLosses(cluster, operators, seededRandom(seed ^ LOSSES));
     this.losses?.begin();
-    if (withStaleFiles(0.5)) new StaleFiles(cluster, operators, this.clients, staleRandom).begin();
+    if (hasStaleFiles) new StaleFiles(cluster, operators, this.clients, staleRandom).begin();
     this.globTails = new GlobTails(cluster, seededRandom(seed ^ GLOB_TAILS));
     this.globTails.begin();
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();

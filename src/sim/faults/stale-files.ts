@@ -117,7 +117,7 @@ export class StaleFiles {
       .map(([path]) => path);
     const journal = changed.find((path) => JOURNAL.test(path));
     // Favor the journal, because it is the only file that holds the newest records of all Raft groups.
-    if (journal !== undefined && random() < 0.3) return journal;
+    if (journal !== undefined && random() < 0.6) return journal;
     if (changed.length === 0) return undefined;
     const kind = pick(random, new Set(changed.map(kindOf)));
     return pick(

@@ -37,12 +37,23 @@ export async function leaseCalls(
           create: true,
           instance,
           leaseMs: 3_600_000,
+          growFilter: false,
+          joinedGeneration: 0,
           ...more,
         })
         .then(projectionOf),
     update: (instance, epoch, more) =>
       client
-        .unary('updateProjection', { ...named, instance, epoch, commit: undefined, release: false, ...more })
+        .unary('updateProjection', {
+          ...named,
+          instance,
+          epoch,
+          commit: undefined,
+          release: false,
+          failure: undefined,
+          batch: undefined,
+          ...more,
+        })
         .then(projectionOf),
   };
 }
