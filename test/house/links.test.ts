@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { brokenLinks } from '../../scripts/site/broken-links.js';
 
 const SCRIPT = fileURLToPath(new URL('../../scripts/check-links.mjs', import.meta.url));
 
@@ -24,4 +25,19 @@ test('the link check reports missing files and headings, and accepts valid links
     'source.ts: docs/moved.md: file not found',
   ]);
   assert.equal(status, 1);
+});
+
+test("the site's link check reports missing files and anchors, and resources from other hosts", (context) => {
+  const site = mkdtempSync(join(tmpdir(), 'flotilla-links-'));
+  context.after(() => rmSync(site, { recursive: true }));
+  const links = ['/docs/', 'a.html#top', 'a.html#gone', 'b.html', '/a.html', 'https://example.com/'];
+  writeFileSync(join(site, 'index.html'), links.map((link) => `<a class="x" href="${link}">`).join(''));
+  writeFileSync(join(site, 'a.html'), '<h1 id="top"><img src="data:,"><script src="//example.com/x.js">');
+
+  assert.deepEqual(brokenLinks(site, '/docs/').sort(), [
+    '/docs/a.html: //example.com/x.js: loaded from another host',
+    '/docs/index.html: /a.html: file not found',
+    '/docs/index.html: a.html#gone: anchor not found',
+    '/docs/index.html: b.html: file not found',
+  ]);
 });
