@@ -131,7 +131,7 @@ test('retrying a batch older than the deduplication window fails with PRODUCER_E
   assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(producer, 2), batch(1))), '2.1');
 });
 
-test('batches submitted in one event loop iteration share a log entry, and duplicates get the original ids', async () => {
+test('batches from one event loop iteration share a log entry, and duplicates get the original ids', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   const before = cluster.stream(1).group.tail.index;

@@ -21,7 +21,7 @@ describe('events in the console', () => {
     return client;
   };
 
-  it('the console loads behind a path prefix in under 200 KB, and its getting-started command works', async (context) => {
+  it('loads behind a path prefix in under 200 KB, and its getting-started command works', async (context) => {
     const proxy = createServer((incoming, outgoing) => {
       const { method, headers, url = '' } = incoming;
       const forwarded = request(consoleUrl(cluster().node(1)), {
