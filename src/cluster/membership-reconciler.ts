@@ -172,9 +172,9 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const { group, isLinked } = this.options;
     const { membership, self } = group;
     if (to === 'removed' ? !this.mayLeave(node) : !this.mayJoin(node)) return false;
-    const isThere = (actor: ActorId): boolean =>
+    const isReachable = (actor: ActorId): boolean =>
       actor === self || membership.members.some((each) => each.actor === actor && isLinked(each));
-    return isQuorum(changeConfiguration(membership, [{ actor: node.actor, to }]), isThere);
+    return isQuorum(changeConfiguration(membership, [{ actor: node.actor, to }]), isReachable);
   }
 
   /**
@@ -194,8 +194,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     // The last voter stays until another one has caught up.
     if (voters.every((actor) => actor === node.actor)) return false;
     // A node that has been replaced never returns, so its removal does not wait for successors.
-    const isThere = cluster.state.members.some((member) => sameInstance(member, node));
-    if (isThere && this.successorsOf(node).some(({ actor }) => !voters.includes(actor))) return false;
+    const isMember = cluster.state.members.some((member) => sameInstance(member, node));
+    if (isMember && this.successorsOf(node).some(({ actor }) => !voters.includes(actor))) return false;
     // Another leader must remove this node from group 0, since it might never learn that its removal committed.
     return group.id !== CLUSTER_GROUP || node.actor !== group.self;
   }

@@ -17,16 +17,16 @@ export class MemberReadiness {
 
   /** Empty if the member is ready. */
   get reasons(): string[] {
-    const { obstacles } = this;
+    const { blockers } = this;
     const diverged = this.member.diverged.slice(0, LIMITS.streamsInWarning).map(({ report }) => report);
-    if (diverged.length > 0) return [...diverged, ...obstacles];
-    return obstacles.length > 0 || this.hasCaughtUp ? obstacles : ['catching up with the cluster metadata'];
+    if (diverged.length > 0) return [...diverged, ...blockers];
+    return blockers.length > 0 || this.hasCaughtUp ? blockers : ['catching up with the cluster metadata'];
   }
 
   /** Resolves when the member is first ready, or `isServing` returns false. */
   async reached(isServing: () => boolean): Promise<void> {
     for (let polls = 0; isServing(); polls++) {
-      if (this.obstacles.length === 0) await this.catchUp();
+      if (this.blockers.length === 0) await this.catchUp();
       if (!isServing() || this.reasons.length === 0) return;
       await sleep(Math.min(1 + polls, POLL_MS + polls / 10, POLL_MS_MAX), undefined, { ref: false });
     }
@@ -41,7 +41,7 @@ export class MemberReadiness {
     }
   }
 
-  private get obstacles(): string[] {
+  private get blockers(): string[] {
     const leaderless = this.member.reasonsLeaderless();
     if (leaderless.length > 0) return leaderless;
     const { stream, links, replication, readinessGroup, quarantined } = this.member;

@@ -241,10 +241,10 @@ export class Formation {
   }
 
   /** Requests to join a cluster. Returns undefined if the attempt should be retried. */
-  private async join({ member, members, doubts }: Step & { kind: 'join' }): Promise<Founded | undefined> {
+  private async join({ member, members, warnings }: Step & { kind: 'join' }): Promise<Founded | undefined> {
     const addresses = [member.address, ...this.addressesOf(members)];
     const asked = new Set<string>();
-    const reasons = [...doubts];
+    const reasons = [...warnings];
     for (let address = addresses.shift(); address !== undefined; address = addresses.shift()) {
       if (asked.has(address)) continue;
       asked.add(address);

@@ -70,12 +70,12 @@ export interface Round {
 
 export type Step =
   | { readonly kind: 'found'; readonly founded: Founded }
-  /** Request to join, trying `member` first and then `members`. `doubts` lists reasons why it may be rejected. */
+  /** Request to join, trying `member` first and then `members`. `warnings` lists reasons why it may be rejected. */
   | {
       readonly kind: 'join';
       readonly member: Member;
       readonly members: readonly Member[];
-      readonly doubts: readonly string[];
+      readonly warnings: readonly string[];
     }
   | { readonly kind: 'promise'; readonly founders: readonly Member[] }
   | { readonly kind: 'wait'; readonly reasons: readonly string[] };
@@ -228,8 +228,8 @@ function ownCluster({ self, promised, predecessor, nodes }: Round): Step | undef
   const founded = promised === undefined ? undefined : foundedBy(promised);
   if (entry !== undefined && !isTaken && founded?.clusterId === first.clusterId) return { kind: 'found', founded };
   // The responding node may not know yet that the actor id is free, so let the leader decide.
-  const doubts = isTaken ? [actorInUseMessage(entry, first.self.address)] : [];
-  return { kind: 'join', member: first.self, members: first.clusterMembers, doubts };
+  const warnings = isTaken ? [actorInUseMessage(entry, first.self.address)] : [];
+  return { kind: 'join', member: first.self, members: first.clusterMembers, warnings };
 }
 
 /** Returns the initial state of a joining node, which knows no voters until it receives them in the log. */

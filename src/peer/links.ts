@@ -55,7 +55,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   private readonly streams: InboundStreams;
   private readonly peers = new Map<ActorId, Peer>();
   private readonly logRefusal: LogRejection;
-  private state: 'made' | 'started' | 'closed' = 'made';
+  private state: 'new' | 'started' | 'closed' = 'new';
 
   constructor(options: PeerLinksOptions) {
     this.options = options;
@@ -76,7 +76,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   start(): void {
-    assert(this.state === 'made', 'peer links can only be started once');
+    assert(this.state === 'new', 'peer links can only be started once');
     this.state = 'started';
     this.server.open();
     this.redial();

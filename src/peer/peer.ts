@@ -25,8 +25,8 @@ export class PeerAddresses {
 
   /** All candidates, most likely first. */
   get all(): string[] {
-    const likeliest = this.advertised === undefined ? [] : [this.advertised];
-    return [...new Set([...likeliest, this.known, ...this.reported])];
+    const preferred = this.advertised === undefined ? [] : [this.advertised];
+    return [...new Set([...preferred, this.known, ...this.reported])];
   }
 
   /** Sets the address from the cluster state. */
@@ -66,7 +66,7 @@ interface Attempt {
    * Whether the attempt uses the most likely address. ECONNREFUSED from any other address does not show that the peer
    * is down.
    */
-  readonly isLikeliest: boolean;
+  readonly isPreferredAddress: boolean;
   readonly streams: OutboundStreams;
   /** When the peer accepted the handshake. */
   openedAtMs: number | undefined;
@@ -105,9 +105,9 @@ export class PeerConnection {
 
   /** Reconnects after the peer's address has changed. */
   readdress(): void {
-    const [likeliest] = this.options.addresses();
+    const [preferred] = this.options.addresses();
     this.failures = 0;
-    if (this.attempt !== undefined && this.attempt.address !== likeliest) this.lost(this.attempt, undefined);
+    if (this.attempt !== undefined && this.attempt.address !== preferred) this.lost(this.attempt, undefined);
     this.dialNow();
   }
 
@@ -126,7 +126,7 @@ export class PeerConnection {
       onAccepted: () => this.established(attempt),
       onEnd: (failure) => this.lost(attempt, failure),
     });
-    const attempt: Attempt = { address, isLikeliest: position === 0, streams, openedAtMs: undefined };
+    const attempt: Attempt = { address, isPreferredAddress: position === 0, streams, openedAtMs: undefined };
     this.attempt = attempt;
     this.timer = setTimeout(() => this.overdue(attempt), LIMITS.peerDialTimeoutMs).unref();
   }
@@ -151,7 +151,7 @@ export class PeerConnection {
 
   private lost(attempt: Attempt, failure: FlotillaError | undefined): void {
     if (this.attempt !== attempt) return;
-    const { address, isLikeliest, openedAtMs } = attempt;
+    const { address, isPreferredAddress, openedAtMs } = attempt;
     this.discard();
     this.options.onFailure(failure, address);
     // The callback may have closed this connection.
@@ -162,7 +162,7 @@ export class PeerConnection {
     this.timer = setTimeout(() => this.dial(), this.backoffMs * (0.75 + Math.random() / 2)).unref();
     this.backoffMs = Math.min(Math.max(this.backoffMs * 2, LIMITS.reconnectBackoffMs), LIMITS.reconnectBackoffMsMax);
     // Unlike packet loss or a pause, a refused connection shows that the process is down.
-    if (openedAtMs !== undefined || isLikeliest)
+    if (openedAtMs !== undefined || isPreferredAddress)
       this.enter(failure?.reason === 'CONNECTION_REFUSED' ? 'refused' : 'closed');
   }
 

@@ -401,7 +401,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.noticeCommit();
     this.noticeRole();
     if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
-    for (const { command, resolve, reject } of this.proposer.passOn()) this.forward(command).then(resolve, reject);
+    for (const { command, resolve, reject } of this.proposer.takeForwardable())
+      this.forward(command).then(resolve, reject);
     this.compactor.cut();
     this.members.notice();
     this.replicator.planCommitNotices();

@@ -53,7 +53,7 @@ export class Progress {
   /** When the leader started waiting for a response to the oldest append in flight. */
   private unansweredSinceMs = 0;
   /** When the leader last prompted the follower for an overdue response. */
-  private askedMs = Number.NEGATIVE_INFINITY;
+  private promptedMs = Number.NEGATIVE_INFINITY;
   private inFlightBytes = 0;
 
   constructor(nextIndex: LogIndex, nowMs: number, linkOpen: boolean) {
@@ -168,8 +168,8 @@ export class Progress {
   takeOverdue(nowMs: number, { heartbeatIntervalMs, electionTimeoutMs }: Timing): boolean {
     if (this.state === 'probe') return (this.probeSentAtMs ?? nowMs) < nowMs - heartbeatIntervalMs;
     if (this.inFlight.length === 0 || this.unansweredSinceMs >= nowMs - heartbeatIntervalMs) return false;
-    if (this.askedMs >= nowMs - electionTimeoutMs / 2) return false;
-    this.askedMs = nowMs;
+    if (this.promptedMs >= nowMs - electionTimeoutMs / 2) return false;
+    this.promptedMs = nowMs;
     return true;
   }
 

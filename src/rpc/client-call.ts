@@ -62,9 +62,9 @@ export class ReadAhead {
 
   private fetchIfBelowLimit(): void {
     if (this.bytes >= LIMITS.readAheadBytes) return;
-    const { pendingFetch: askForNext } = this;
+    const { pendingFetch: fetchNext } = this;
     this.pendingFetch = undefined;
-    askForNext?.();
+    fetchNext?.();
   }
 }
 

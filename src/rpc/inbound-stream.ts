@@ -104,10 +104,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private delivering = false;
   private listed = false;
   /**
-   * `ended`: the caller has finished sending, or further input is ignored. `told`: grpc-js has been notified of the
-   * end.
+   * `ended`: the caller has finished sending, or further input is ignored. `end-emitted`: grpc-js has been notified
+   * of the end.
    */
-  private state: 'open' | 'ended' | 'told' | 'closed' = 'open';
+  private state: 'open' | 'ended' | 'end-emitted' | 'closed' = 'open';
 
   // The partly received message: first its prefix, then its body.
   private readonly prefix = Buffer.alloc(PREFIX_BYTES);
@@ -327,7 +327,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.delivering = false;
     const allDelivered = this.delivered === this.messages.length;
     if (this.state === 'ended' && allDelivered) {
-      this.state = 'told';
+      this.state = 'end-emitted';
       this.emit('end');
     }
     // Messages from one read may queue here, because pausing for each one costs more than the message itself.
@@ -348,7 +348,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       this.emit('data', prefix);
       this.emit('data', plain);
     } catch (error) {
-      this.state = 'told';
+      this.state = 'end-emitted';
       rejectStream(this.stream, error);
     }
   }

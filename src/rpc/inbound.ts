@@ -69,7 +69,7 @@ interface Connection {
   sentAfterMs: number;
   isPinged: boolean;
   /** Whether `onConnected` has been called. */
-  isTold: boolean;
+  isReported: boolean;
 }
 
 /** Applies the limits of a connection to calls that are carried inside another call. */
@@ -208,7 +208,7 @@ export class Inbound {
       hasClusterKey: hasClusterKey(session),
       sentAfterMs: performance.now(),
       isPinged: false,
-      isTold: false,
+      isReported: false,
     });
   }
 
@@ -300,8 +300,8 @@ export class Inbound {
   }
 
   private reportConnection(session: ServerHttp2Session, connection: Connection, caller: Caller): void {
-    if (connection.isTold || caller === UNAUTHENTICATED_CALLER) return;
-    connection.isTold = true;
+    if (connection.isReported || caller === UNAUTHENTICATED_CALLER) return;
+    connection.isReported = true;
     const onClosed = this.onConnected?.(caller);
     if (onClosed !== undefined) session.once('close', onClosed);
   }

@@ -87,7 +87,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private readonly removing = new Set<GroupId>();
   /** Replicas whose creation has not completed. They have not participated in consensus. */
   private readonly unopened = new Set<GroupId>();
-  private readonly notes: ReplicaMarkers;
+  private readonly markers: ReplicaMarkers;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
   private readonly repairContext: RepairContext;
@@ -118,7 +118,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     this.isDiskOk = isDiskOk;
     this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
-    this.notes = new ReplicaMarkers(disk, directory.groupsPath);
+    this.markers = new ReplicaMarkers(disk, directory.groupsPath);
     this.repairContext = { source: undefined, observer, disk: { hasSpaceFor } };
     this.settings = {
       disk,
@@ -142,7 +142,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
     this.writer = new Writer({ ...writing, writeBuffers, sharingGroups, boot: directory.identity.bootCounter });
-    const { settings, removing, notes: held, writer } = this;
+    const { settings, removing, markers: held, writer } = this;
     this.quarantine = new Quarantine({
       policy,
       groupsPath: directory.groupsPath,
@@ -170,7 +170,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
       await this.quarantine.moveAll(corrupt, journaled);
     });
-    await this.notes.complete(names, this.groups());
+    await this.markers.complete(names, this.groups());
     await this.settings.tombstones.stamp();
     // Make the previous run's deletions durable. If a power failure brought a deleted file back, it would look like an
     // outdated copy.
@@ -249,7 +249,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       }
       this.stores.delete(created.group);
       await present.close(false);
-      await this.notes.remove(created.group);
+      await this.markers.remove(created.group);
       await removeDirectories(this.settings.disk, path);
     }
     // No earlier boot can have written to the new replica, so its files must carry the current boot number.
@@ -273,7 +273,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private async discardUnopened(id: GroupId): Promise<void> {
     const { disk } = this.settings;
     if (!this.unopened.has(id) || !(await disk.list(this.directory.groupsPath)).includes(String(id))) return;
-    await this.notes.remove(id);
+    await this.markers.remove(id);
     await removeDirectories(disk, this.pathOf(id));
   }
 
@@ -281,7 +281,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
    * Creates the `.held` file for a new replica and opens the replica. The replica's directory must already be in place.
    */
   private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
-    await this.notes.add(id);
+    await this.markers.add(id);
     const store = await openGroup(this.pathOf(id), id, boots, this.settingsOf(id));
     this.stores.set(id, store);
     return store;
@@ -354,7 +354,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     await this.writer.dismiss(id);
     this.removing.delete(id);
     await store.close(false);
-    await this.notes.remove(id);
+    await this.markers.remove(id);
     await removeDirectories(this.settings.disk, this.pathOf(id));
   }
 

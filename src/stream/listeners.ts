@@ -130,7 +130,7 @@ export class Listeners {
    * Queues a batch for the listeners without waiting for them to read it, preserving batch order. Resolves to whether
    * any listener matched. Rejects with TOO_MANY_REQUESTS if too many batches are queued.
    */
-  async hand(batch: NonDurableBatch): Promise<boolean> {
+  async deliver(batch: NonDurableBatch): Promise<boolean> {
     if (this.listening.size === 0) return false;
     return await this.line.run(batch.body.body.byteLength, () => this.publishNext(asStoredBatch(batch)));
   }

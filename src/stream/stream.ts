@@ -121,7 +121,7 @@ export class Stream {
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
   /** The listeners for non-durable events on this node. */
-  readonly listeners: Pick<Listeners, 'with' | 'hand'>;
+  readonly listeners: Pick<Listeners, 'with' | 'deliver'>;
   /** The channel subscribers on this node. */
   readonly subscribers: Pick<Subscribers, 'run'>;
 

@@ -166,9 +166,9 @@ test('a resyncing node never founds a new cluster', () => {
 
 test('a node whose actor id appears taken still requests to join and lets the leader decide', () => {
   const taken = nextStep(round({ nodes: [inCluster(member(1, '8'.repeat(32)))] }));
-  assert.ok(taken.kind === 'join' && /actor id 1 is taken/.test(taken.doubts.join()));
+  assert.ok(taken.kind === 'join' && /actor id 1 is taken/.test(taken.warnings.join()));
   const free = nextStep(round({ nodes: [inCluster(THREE)] }));
-  assert.ok(free.kind === 'join' && free.doubts.length === 0);
+  assert.ok(free.kind === 'join' && free.warnings.length === 0);
 });
 
 test('a resyncing node fails with FOREIGN_NODE if its peers belong to another cluster', () => {

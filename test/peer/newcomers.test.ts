@@ -36,19 +36,19 @@ const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`
 
 const hears = (node: TestNode, from: Member): boolean => node.received.some((received) => received.from === from.actor);
 
-async function isLetIn(speaker: TestNode, node: TestNode): Promise<void> {
-  await linked(speaker, node.member);
-  speaker.links.send(node.member.actor, GROUP, heartbeat(1), []);
-  await until(() => hears(node, speaker.member), `actor ${node.member.actor} receives from ${speaker.member.actor}`);
+async function assertAccepted(sender: TestNode, node: TestNode): Promise<void> {
+  await linked(sender, node.member);
+  sender.links.send(node.member.actor, GROUP, heartbeat(1), []);
+  await until(() => hears(node, sender.member), `actor ${node.member.actor} receives from ${sender.member.actor}`);
 }
 
 /** Starts a node, waits for a rejection in `lines` that matches `words`, and stops the node. */
 async function isRefused(
   context: TestContext,
-  speaker: Parameters<typeof startNode>[1],
+  sender: Parameters<typeof startNode>[1],
   { words, lines }: { readonly words: RegExp; readonly lines: readonly string[] },
 ): Promise<void> {
-  const node = await startNode(context, speaker);
+  const node = await startNode(context, sender);
   await until(() => lines.some((line) => words.test(line)), `it is rejected: ${words}`);
   assert.ok(!node.linkStates.some(({ state }) => state === 'open'));
   await node.kill();
@@ -63,7 +63,7 @@ test('accepts a new node with a join voucher and keeps its link when it becomes 
     self: three,
     vouchers: [voucherFor(three, 7, two)],
   });
-  await isLetIn(newcomer, a);
+  await assertAccepted(newcomer, a);
   await linked(a, three);
   a.links.setMembers([one, two, three]);
   assert.equal(a.links.states().get(three.actor), 'open', 'the existing link is kept');
@@ -115,7 +115,7 @@ test('a new node replaces the member with its actor id, and the old member is th
   const configuredNode = (): Member => three;
   const a = await startNode(context, { members: [one, two, three], self: one, logger, configuredNode });
   const first = await startNode(context, { members: [one, two, three], self: three });
-  await isLetIn(first, a);
+  await assertAccepted(first, a);
   await first.kill();
   a.received.length = 0;
   const second = await startNode(context, {
@@ -123,7 +123,7 @@ test('a new node replaces the member with its actor id, and the old member is th
     self: replaced,
     vouchers: [voucherFor(replaced, 7, two)],
   });
-  await isLetIn(second, a);
+  await assertAccepted(second, a);
   await until(() => a.links.states().get(replaced.actor) === 'open', 'the reverse link is open');
 
   const vote = { type: 'vote-response', term: term(1), granted: true, preVote: false } as const;
@@ -175,5 +175,5 @@ test('accepts a new node through a chain of join vouchers', async (context) => {
   // Node 2 added node 3, which later became leader and added node 4. None of node 1's known peers is still a member.
   const vouchers = [voucherFor(three, 7, two), voucherFor(four, 12, three)];
   const newcomer = await startNode(context, { members: [one, three, four], self: four, vouchers });
-  await isLetIn(newcomer, a);
+  await assertAccepted(newcomer, a);
 });

@@ -97,11 +97,11 @@ test('an interrupted restore leaves a complete Raft group or none, and does not 
     disk.changesLeft = Number.POSITIVE_INFINITY;
     await restored.abandon();
     const { storage: next, close } = await openNode(t, left);
-    const isThere = next.groups().includes(ENTRY.group);
+    const exists = next.groups().includes(ENTRY.group);
     await close();
-    if (isThere) await requireWhole(t, left, log);
-    seen.add(isThere);
-    assert.ok(isThere || !ended);
+    if (exists) await requireWhole(t, left, log);
+    seen.add(exists);
+    assert.ok(exists || !ended);
   }
   assert.equal(seen.size, 2);
 });

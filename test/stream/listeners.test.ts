@@ -11,7 +11,7 @@ const KEPT = Math.floor(LIMITS.listenerBufferBytes / LIMITS.publishedBytes) - 1;
 
 function publish({ listeners }: Stream, name: number): Promise<boolean> {
   const events = ['a', 'b'].map((folder) => ({ namespace: `/${folder}/${name}`, data: DATA }));
-  return listeners.hand({ body: packBody(events), timestampMs: name });
+  return listeners.deliver({ body: packBody(events), timestampMs: name });
 }
 
 /** Drains a listener, and returns the namespaces that it received and the number of dropped events. */

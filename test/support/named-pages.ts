@@ -17,7 +17,7 @@ export function missingPages(installation: string): string[] {
   assert.ok(mentions.some(({ match }) => match[2]?.startsWith('docs/operations/')));
   return mentions.flatMap(({ path, match: [mention, heading, page = ''] }) => {
     const file = join(installation, page);
-    const isThere = existsSync(file) && (!heading || readFileSync(file, 'utf8').includes(`# ${heading}\n`));
-    return isThere ? [] : `${path}: ${mention}`;
+    const exists = existsSync(file) && (!heading || readFileSync(file, 'utf8').includes(`# ${heading}\n`));
+    return exists ? [] : `${path}: ${mention}`;
   });
 }

@@ -28,7 +28,7 @@ export class ReadSpreader {
   private replicas: readonly ReadTarget[] = [];
   private listing: Omit<proto.ReadTargets, 'replicas'> = { isLeader: false, isBusy: false };
   private listedMs = Number.NEGATIVE_INFINITY;
-  private askedMs = Number.NEGATIVE_INFINITY;
+  private refreshedMs = Number.NEGATIVE_INFINITY;
   private readsSinceRefresh = 0;
 
   homeAt(address: string): ReadTarget {
@@ -41,9 +41,9 @@ export class ReadSpreader {
 
   /** Counts a read. Returns true if it must go to the home node and request the list of replicas. */
   needsReplicaList(nowMs: number): boolean {
-    if (++this.readsSinceRefresh < READS_PER_LISTING || nowMs < this.askedMs + LISTING_INTERVAL_MS) return false;
+    if (++this.readsSinceRefresh < READS_PER_LISTING || nowMs < this.refreshedMs + LISTING_INTERVAL_MS) return false;
     this.readsSinceRefresh = 0;
-    this.askedMs = nowMs;
+    this.refreshedMs = nowMs;
     return true;
   }
 

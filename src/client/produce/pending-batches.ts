@@ -92,7 +92,7 @@ export class PendingBatches {
         this.drop(batch);
         continue;
       }
-      if (this.inFlight.size > 0 && (batch.mustSendAlone || this.isLoneInFlight())) return undefined;
+      if (this.inFlight.size > 0 && (batch.mustSendAlone || this.hasSoloBatchInFlight())) return undefined;
       batch.requestId = ++this.lastRequestId;
       batch.sentMs = nowMs;
       this.inFlight.set(batch.requestId, batch);
@@ -233,7 +233,7 @@ export class PendingBatches {
     return batch;
   }
 
-  private isLoneInFlight(): boolean {
+  private hasSoloBatchInFlight(): boolean {
     for (const batch of this.inFlight.values()) return batch.mustSendAlone;
     return false;
   }

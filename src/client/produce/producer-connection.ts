@@ -256,15 +256,15 @@ export class ProducerConnection {
     const address = this.nextHost();
     const connecting: State = { name: 'connecting' };
     this.state = connecting;
-    const askedMs = performance.now();
-    this.searchEndsMs ??= askedMs + this.options.connectTimeoutMs;
+    const startedMs = performance.now();
+    this.searchEndsMs ??= startedMs + this.options.connectTimeoutMs;
     const timeoutMs = Math.ceil(Math.min(this.answerTimeout.ms, Math.max(1, this.searchLeftMs)));
     try {
       const link = await this.options.openLink(address, timeoutMs);
       if (this.state === connecting) this.opened(link);
       else link.close();
     } catch (error) {
-      const waitedMs = performance.now() - askedMs;
+      const waitedMs = performance.now() - startedMs;
       this.answerTimeout.recordTimeout(waitedMs);
       this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
       if (this.state === connecting) this.failedAttempt(address, toFlotillaError(error));
@@ -323,8 +323,8 @@ export class ProducerConnection {
     const { hosts, followLeader } = this.options;
     // The error may name the same node as the leader. After an unknown outcome, that node is a follower that lost its
     // leader's response and may itself be the new leader. Otherwise it is a leader that is transferring leadership.
-    const isTaking = error.leader !== address || error.uncertain;
-    if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
+    const isHintUsable = error.leader !== address || error.uncertain;
+    if (error.leader !== undefined && isHintUsable && this.preferLeader(error.leader)) return;
     // Another node may have a free connection, and can forward to the leader over its peer link.
     if (error.reason === 'CONNECTION_LIMIT') this.avoid(address);
     else if (error.code === 'TOO_MANY_REQUESTS') return;

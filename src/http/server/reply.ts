@@ -23,7 +23,7 @@ export class Reply {
   readonly signal: AbortSignal;
   private readonly request: IncomingMessage;
   private readonly response: ServerResponse;
-  private readonly takesGzip: boolean;
+  private readonly isGzipAccepted: boolean;
   private readonly unsent: UnsentResponses;
 
   /** `unsent` tracks the buffered bytes of all responses. */
@@ -34,7 +34,7 @@ export class Reply {
     this.request = request;
     this.response = response;
     this.unsent = unsent;
-    this.takesGzip = request.method !== 'HEAD' && acceptsGzip(request.headers);
+    this.isGzipAccepted = request.method !== 'HEAD' && acceptsGzip(request.headers);
   }
 
   async send({ status, contentType, headers, body, heartbeat }: RouteResponse): Promise<void> {
@@ -46,7 +46,7 @@ export class Reply {
       output ??= this.writeHead(
         status,
         { ...headers, 'Content-Type': contentType, ...(heartbeat !== undefined && UNBUFFERED) },
-        this.takesGzip && heartbeat === undefined,
+        this.isGzipAccepted && heartbeat === undefined,
       );
       return output;
     };
@@ -103,7 +103,7 @@ export class Reply {
 
   private sendText(status: number, contentType: string, text: string, headers: Headers = {}): void {
     if (this.response.destroyed) return;
-    const isCompressed = this.takesGzip && text.length >= COMPRESSED_LENGTH_MIN;
+    const isCompressed = this.isGzipAccepted && text.length >= COMPRESSED_LENGTH_MIN;
     const length = isCompressed ? {} : { 'Content-Length': Buffer.byteLength(text) };
     const output = this.writeHead(status, { ...headers, ...length, 'Content-Type': contentType }, isCompressed);
     output.end(this.request.method === 'HEAD' ? undefined : text);

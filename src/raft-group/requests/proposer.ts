@@ -214,7 +214,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /** Removes and returns the held commands once there is a leader to forward them to. */
-  passOn(): readonly Proposal<C>[] {
+  takeForwardable(): readonly Proposal<C>[] {
     const { core, clock } = this.parts;
     if (!this.awaitsSuccessor || core.role === 'leader') return [];
     if (core.leader === undefined || core.isLeaderOverdue(clock.nowMs())) return [];

@@ -76,9 +76,9 @@ export class TokenUseCases {
     );
   }
 
-  private lifetimeOf(askedMs = 0): number {
+  private lifetimeOf(requestedMs = 0): number {
     const { maxAgeMs } = this.options;
-    if (askedMs <= maxAgeMs && askedMs >= 0) return askedMs || maxAgeMs;
-    throw invalidArgument(`lifetime_ms: ${askedMs} is out of range; --max-token-age allows 0 to ${maxAgeMs}`);
+    if (requestedMs <= maxAgeMs && requestedMs >= 0) return requestedMs || maxAgeMs;
+    throw invalidArgument(`lifetime_ms: ${requestedMs} is out of range; --max-token-age allows 0 to ${maxAgeMs}`);
   }
 }

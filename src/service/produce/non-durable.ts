@@ -48,10 +48,10 @@ export class NonDurableEvents {
     const { self, membership } = stream.group;
     const batch = await stream.checkNonDurable(body);
     // Deliver locally first, so that a rejection happens before any listener has received the batch.
-    const isDeliveredLocally = await stream.listeners.hand(batch);
+    const isDeliveredLocally = await stream.listeners.deliver(batch);
     const others = membership.members.filter(({ actor }) => actor !== self);
     const taken = await Promise.all(
-      others.map(({ actor }) => this.other(self, actor).hand({ ...batch, stream: name })),
+      others.map(({ actor }) => this.other(self, actor).deliver({ ...batch, stream: name })),
     );
     return [isDeliveredLocally, ...taken].filter(Boolean).length;
   }
@@ -59,7 +59,7 @@ export class NonDurableEvents {
   /** One call carries batches for several streams, so a replica that is not serving yet must not fail the others. */
   private async deliverLocally({ stream, ...batch }: ListenerBatch): Promise<boolean> {
     try {
-      return (await knownStream(this.options.streams, stream)?.listeners.hand(batch)) === true;
+      return (await knownStream(this.options.streams, stream)?.listeners.deliver(batch)) === true;
     } catch (error) {
       if (error instanceof NoLocalReplicaError) return false;
       throw error;
@@ -104,7 +104,7 @@ class PeerSender {
   }
 
   /** Resolves with whether a listener on the peer received the batch. False if the peer is unreachable or too slow. */
-  hand(batch: ListenerBatch): Promise<boolean> {
+  deliver(batch: ListenerBatch): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const bytes = batch.body.body.byteLength + BATCH_OVERHEAD_BYTES;
       for (const { settle } of this.waiting.push({ batch, settle: resolve }, bytes)) settle(false);

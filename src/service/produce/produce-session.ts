@@ -47,7 +47,7 @@ export class ProduceSession {
    * Set when a relayed session on another node has rejected a batch. The remote session ends this local one once it
    * knows a leader.
    */
-  private endsElsewhere = false;
+  private endsWithRelay = false;
   private stream: Stream | undefined;
   /** Relays for the streams that have no replica on this node. */
   private readonly relays = new Map<GroupId, RelayedProducer>();
@@ -140,10 +140,10 @@ export class ProduceSession {
     const { requestId, batch } = numbered;
     const isElsewhere = error instanceof NoLocalReplicaError && this.options.caller.via === undefined;
     if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
-    return this.takeRoute(ELSEWHERE) ? this.passOn(requestId, batch, error) : this.takeLater(numbered);
+    return this.takeRoute(ELSEWHERE) ? this.forward(requestId, batch, error) : this.takeLater(numbered);
   }
 
-  private async passOn(requestId: string, batch: NewBatch, stream: NoLocalReplicaError): Promise<void> {
+  private async forward(requestId: string, batch: NewBatch, stream: NoLocalReplicaError): Promise<void> {
     try {
       countEvents(this.options.caller, batch.content);
       const producer = this.relays.get(stream.group) ?? (await this.openRelay(stream));
@@ -161,7 +161,7 @@ export class ProduceSession {
     const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
       if (answer.kind === 'failure' && mightGoInLater(answer.failure)) {
         this.refusal ??= behind(answer.failure);
-        this.endsElsewhere = true;
+        this.endsWithRelay = true;
       }
       await this.send(answer);
       if (answer.kind !== 'leader') this.hasSettled(0);
@@ -222,7 +222,7 @@ export class ProduceSession {
    */
   private endBehindRefusal(): void {
     const { refusal, stream } = this;
-    if (refusal === undefined || this.openBatches > 0 || this.endsElsewhere) return;
+    if (refusal === undefined || this.openBatches > 0 || this.endsWithRelay) return;
     if (stream === undefined || !this.owesLeaderHint(stream)) this.endWith(refusal);
   }
 

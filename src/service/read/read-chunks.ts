@@ -67,10 +67,10 @@ export class ReadChunks {
 
   /** The format in which {@link addEncoded} expects events. */
   get format(): ScanTask['format'] {
-    return this.takesGathered ? 'gathered' : (this.sink.encoded?.format ?? 'gathered');
+    return this.usesGathered ? 'gathered' : (this.sink.encoded?.format ?? 'gathered');
   }
 
-  private get takesGathered(): boolean {
+  private get usesGathered(): boolean {
     return this.plan.packed && !this.plan.backwards;
   }
 
@@ -84,7 +84,7 @@ export class ReadChunks {
 
   private sendEncoded(chunk: EncodedEvents): Promise<void> | undefined {
     const { sink } = this;
-    if (this.takesGathered) return sink.send({ kind: 'gathered', gathered: [chunk.bytes] });
+    if (this.usesGathered) return sink.send({ kind: 'gathered', gathered: [chunk.bytes] });
     if (sink.encoded !== undefined) return sink.encoded.send(chunk);
     const events = GatheredEvents.open(chunk.bytes).toEvents();
     return sink.send({ kind: 'events', events: this.plan.backwards ? events.reverse() : events });
@@ -158,7 +158,7 @@ export class ReadChunks {
 
   private canPack(events: readonly Event[]): boolean {
     const distance = (events.at(-1)?.id.counter ?? 0) - (events[0]?.id.counter ?? 0);
-    return this.takesGathered && distance < 2 ** 32;
+    return this.usesGathered && distance < 2 ** 32;
   }
 
   /** Like {@link flush}, but sends the given array without copying it. Requires that nothing is collected. */

@@ -220,12 +220,12 @@ export class SegmentedLog {
     await this.flushing;
     const full = this.segments.newest;
     await full.seal();
-    const inForce = this.memberships.latest;
+    const latest = this.memberships.latest;
     const next = await Segment.begin(prepared, {
       ...this.identity,
       before: full.tail,
-      membership: inForce.membership,
-      membershipIndex: inForce.index,
+      membership: latest.membership,
+      membershipIndex: latest.index,
     });
     this.prepared = undefined;
     this.segments.push(next);
