@@ -151,9 +151,12 @@ function toProto({ isComplete, ...erasure }: Erasure): proto.Erasure {
 
 function holdersOf({ group, state }: Stream, view: ClusterView): Holders {
   const { voters, outgoing, learners } = group.membership;
-  const current = [...new Set([...voters, ...outgoing, ...learners])];
-  const entry = requireCluster(view).state.streams.find((each) => each.group === group.id);
-  const former = entry?.placement?.former?.filter((actor) => !current.includes(actor)) ?? [];
+  const { streams, members } = requireCluster(view).state;
+  const placement = streams.find((each) => each.group === group.id)?.placement;
+  // A node leaves the Raft configuration while its quarantined replica is replaced, but it still has those files.
+  const assigned = placement?.replicas ?? members.map(({ actor }) => actor);
+  const current = [...new Set([...voters, ...outgoing, ...learners, ...assigned])];
+  const former = placement?.former?.filter((actor) => !current.includes(actor)) ?? [];
   return { current, former, incarnation: group.incarnation, erasureIndex: state.erasureIndex };
 }
 
