@@ -23,7 +23,7 @@ export interface RunningBatch {
 }
 
 export interface FailureInfo extends Pick<ProjectionFailure, 'eventId' | 'sinceMs'> {
-  /** The error message. Empty if the failure was reported to an earlier leader. */
+  /** The error message. Empty if the failure was reported to an earlier leader, or may quote an erased event. */
   readonly message: string;
   readonly lastMs: number;
   readonly attempts: number;
@@ -53,7 +53,8 @@ interface Observed {
   readonly generation: number;
   cleared?: Cleared;
   movedMs?: number;
-  error?: Omit<FailureInfo, 'eventId'>;
+  /** The failed attempt read its events after the log index `epoch`. */
+  error?: Omit<FailureInfo, 'eventId'> & { readonly epoch: number };
   batch?: { readonly epoch: number; readonly atMs: number; readonly running: RunningBatch } | undefined;
 }
 
@@ -81,7 +82,7 @@ export class ProjectionMonitor {
     isLeased = this.projections.isLeased(projection, projection.leaseMs),
   ): Promise<ProjectionHealth> {
     const { clock, group } = this.options;
-    const { pending, failure, build, missed } = projection;
+    const { pending, build, missed } = projection;
     const end = group.state.machine.nextCounter - 1;
     const { firstCounter } = firstOf(group);
     const batch = isLeased ? this.batchOf(projection) : undefined;
@@ -104,17 +105,23 @@ export class ProjectionMonitor {
     let state: ProjectionState = rebuild === undefined ? 'running' : 'rebuilding';
     if (!isLeased) state = isNew ? 'not-started' : 'stopped';
     if (missed !== undefined) state = 'events-missing';
-    if (failure !== undefined) state = 'failing';
+    if (this.failureOf(projection) !== undefined) state = 'failing';
     const lag = Math.max(end - position, missed === undefined ? 0 : 1);
     return { state, lag, stalledMs: Math.max(0, Math.round(waitedMs)), rebuild, batch };
   }
 
   failureOf(projection: Projection): FailureInfo | undefined {
     if (projection.failure === undefined) return undefined;
-    const { eventId, sinceMs } = projection.failure;
-    const { error } = this.observedOf(projection);
-    if (error?.sinceMs === sinceMs) return { eventId, ...error };
-    return { eventId, sinceMs, message: '', lastMs: sinceMs, attempts: 0 };
+    const { eventId, sinceMs, through, isMismatch } = projection.failure;
+    const { error, cleared } = this.observedOf(projection);
+    // If the failed events were erased, no commit ends the failure until a later event matches.
+    const [position, last] = [checkpointCounter(projection.checkpoint), checkpointCounter(through)];
+    const isGone = cleared?.filter === projection.filter && cleared.after <= position && last <= cleared.through;
+    if (isGone && position < last && !isMismatch && !this.isOvertaken(projection)) return undefined;
+    if (error?.sinceMs !== sinceMs) return { eventId, sinceMs, message: '', lastMs: sinceMs, attempts: 0 };
+    const { epoch, ...known } = error;
+    const mayQuoteErased = !isMismatch && epoch < this.options.group.state.machine.erasureIndex;
+    return { eventId, ...known, ...(mayQuoteErased && { message: '' }) };
   }
 
   /**
@@ -124,9 +131,10 @@ export class ProjectionMonitor {
     const { name, epoch, failure: known } = projection;
     const lastMs = Math.round(this.options.clock.utcMs());
     const { sinceMs = lastMs, attempts = 0 } = this.failureOf(projection) ?? {};
-    this.observedOf(projection).error = { message, sinceMs, lastMs, attempts: attempts + 1 };
+    this.observedOf(projection).error = { epoch, message, sinceMs, lastMs, attempts: attempts + 1 };
     const { eventId, through, isMismatch } = report;
-    if (known?.eventId === eventId && known.through === through && known.isMismatch === isMismatch) return;
+    const isSame = known?.eventId === eventId && known.through === through && known.isMismatch === isMismatch;
+    if (isSame && known.sinceMs === sinceMs) return;
     await this.projections.change({ action: 'note', name, epoch, failure: { eventId, through, isMismatch, sinceMs } });
   }
 

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
 import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.js';
+import { compileErasureSelector } from '../../src/wire/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -203,4 +204,15 @@ test('a rate limit spaces requests evenly, and a change does not wait for thrott
   void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { maxPerMinute: 0 } });
   await cluster.advance(LIMITS.webhookRetryMs + 100);
   assert.deepEqual(target.events, [1, 2, 3, 4, 5]);
+});
+
+test('an event that is erased while it waits for the rate limit is not sent', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ order: 'none' }, { maxPerMinute: 20 });
+  await answer(200);
+  const selector = compileErasureSelector({ ids: ['2.1', '4.1'] });
+  await Promise.all([cluster.stream(1).erasures.erase({ selector, account: '', reason: '' }), cluster.advance(500)]);
+  await cluster.advance(12_000);
+  for (const sent of target.sent) sent.answer(200);
+  await cluster.advance(500);
+  assert.deepEqual([target.events, state()?.position, state()?.acknowledged], [[1, 3, 5], 5, 3]);
 });

@@ -15,7 +15,7 @@ export const PROJECTION = proto.ProjectionServiceDefinition;
 export type { ProjectionState };
 
 export interface ProjectionFailure {
-  /** Undefined if the stream's leader has changed since the last attempt. */
+  /** Undefined if the stream's leader has changed or events were erased since the last attempt began. */
   readonly message: string | undefined;
   /** The event that fails, once retries have narrowed the batch to one. */
   readonly eventId: string | undefined;

@@ -43,7 +43,9 @@ export function statusFor(context: LeaseContext, projection: Projection, recipie
 export async function statusWithHealth(context: LeaseContext, projection: Projection): Promise<ProjectionStatus> {
   const status = statusFor(context, projection);
   if (status.details === undefined) return status;
-  return { health: await context.stream.projectionMonitor.healthOf(projection, status.instance !== ''), ...status };
+  const health = await context.stream.projectionMonitor.healthOf(projection, status.instance !== '');
+  // The search may have found that the failed events no longer exist.
+  return { ...status, health, details: detailsOf(context, projection) };
 }
 
 function detailsOf({ stream }: StreamContext, projection: Projection): proto.ProjectionDetails {

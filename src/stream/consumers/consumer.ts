@@ -96,6 +96,8 @@ export interface ConsumerHandle {
    * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
+  /** Whether the event of a held delivery has been erased since. */
+  isErased(delivery: number): boolean;
   /**
    * Leaves the consumer group. Held events are redelivered immediately. If the node disconnected the consumer
    * (`isDismissed`), they are not suspected of causing a crash.

@@ -16,8 +16,8 @@ export interface Job {
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /**
-   * The error of the last attempt. Errors are not replicated, because they can contain personal data, so a new leader
-   * has none until the next attempt.
+   * The error of the last attempt. Errors are not replicated, because they can contain personal data, so after a
+   * failover or an erasure there is none until the next attempt.
    */
   readonly lastError: string;
   /** The end of the backoff in Unix milliseconds, or 0. */

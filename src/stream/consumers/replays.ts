@@ -1,5 +1,6 @@
 import type { Event } from '../../event/index.js';
 import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
+import { firstOf } from '../stream-group.js';
 import type { ScannedLog } from './log-scan.js';
 import { parkedCopies, parkedEventOf } from './parked.js';
 
@@ -39,7 +40,8 @@ export class Replays {
       const { range, pages } = this.walk;
       const page = await pages.next();
       if (page.done === true) {
-        if (this.log.group.state.machine.erasureIndex > 0) this.erased.push(...without([range], this.seen));
+        // A restored log can hold erased copies without an erasure record.
+        if (range[1] >= firstOf(this.log.group).firstCounter) this.erased.push(...without([range], this.seen));
         this.note(range);
         this.walk = undefined;
         continue;

@@ -225,6 +225,7 @@ export class Runner {
         this.dispatchTask.schedule();
       },
       settle: (settlement) => this.settle(member, settlement),
+      isErased: (delivery) => this.leases.get(delivery)?.isErased === true,
       leave: (isDismissed = false) => this.leave(member, isDismissed),
     };
   }
@@ -247,7 +248,13 @@ export class Runner {
   erase(counters: CounterSet): void {
     this.progress.hidesNames = true;
     this.erased = CounterSet.union([this.erased, counters]);
-    for (const open of [...this.leases.all(), ...this.parking]) open.isErased ||= counters.has(open.key);
+    const held = [...this.leases.all(), ...this.parking];
+    for (const open of held) open.isErased ||= counters.has(open.key);
+    // The error of any event may quote an erased one, and would be stored if that event were parked.
+    const failed = [...held, ...this.pauses.keys(), ...this.dispatcher.queued()].flatMap(
+      ({ history }) => history ?? [],
+    );
+    for (const history of [...failed, ...this.histories.values()]) history.lastError = undefined;
     if (!this.isSuspended) this.drop(({ key }) => counters.has(key), false);
   }
 

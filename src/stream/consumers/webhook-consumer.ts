@@ -89,6 +89,10 @@ export class WebhookConsumer {
   /** Never rejects. */
   private async deliver(seat: ConsumerHandle, { id, attempt: number, event }: Delivery): Promise<void> {
     if (!(await this.waitForRateLimit()) || (await this.pausing) === true) return;
+    if (seat.isErased(id)) {
+      await this.settle(seat, { acknowledged: [], refused: [{ id, isReleased: true }], extended: [] });
+      return seat.grant(1);
+    }
     const { webhook } = this.options.group;
     const request = { webhook, event: eventToJson(event), source: this.options.source };
     const { attempt, retryAfterMs = 0 } = await attemptDelivery(this.options, request, number, this.lost.signal);

@@ -175,3 +175,22 @@ test('an embedded store frees the leases of its own clients when it reopens', as
   await store.client.projection('p').waitFor();
   assert.deepEqual(handled, [1]);
 });
+
+test(
+  'an erasure hides the last error, and erasing the failed event ends the failure',
+  withStream(async ({ client }) => {
+    const otherId = await fill(client, '/b', 1);
+    const badId = await fill(client, '/a', 1);
+    const projection = client.projection('p', { glob: '/a' });
+    const running = start(projection, () => assert.fail('Ann has no address'), { onError: ignore });
+    await until('it fails', async () => (await client.projections())[0]?.failure?.message === 'Ann has no address');
+    await running.stop();
+
+    await client.erase({ ids: [otherId] });
+    const { state, failure } = await projection.info();
+    assert.deepEqual([state, failure?.eventId, failure?.message], ['failing', badId, undefined]);
+    await client.erase({ ids: [badId] });
+    const after = await projection.info();
+    assert.deepEqual([after.state, after.failure, after.lag], ['stopped', undefined, 0]);
+  }),
+);

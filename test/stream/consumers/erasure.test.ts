@@ -45,3 +45,16 @@ test("an erasure removes a deferred namespace's cursor, and the other cursors su
   }
   assert.deepEqual(Buffer.from(replayed.encode()), Buffer.from(group.stream.state.encode()));
 });
+
+test('an erasure clears the last errors of other events, which may quote it', async () => {
+  const group = await TestGroup.create();
+  await group.append(['/order', '/ann']);
+  const member = await group.join();
+  const refused = member.inbox.splice(0).map(({ id }) => ({ id, retryMs: 600_000, error: 'Ann has no address' }));
+  await group.settle(member, { refused });
+  const errors = async () =>
+    (await group.run(group.stream.consumers.jobs('a', 10, () => true))).map(({ lastError }) => lastError);
+  assert.deepEqual(await errors(), ['Ann has no address', 'Ann has no address']);
+  await erase(group, '/ann');
+  assert.deepEqual(await errors(), ['']);
+});
