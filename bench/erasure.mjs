@@ -1,9 +1,10 @@
 // Usage: npm run setup && node bench/erasure.mjs [--events 1000000] [--seconds 10] [--concurrency 64] [--nodes 3]
-// Erases 20 scattered events and then a tenth of all events, while commands run. For each erasure, prints one JSON line
-// with the time to hide and to purge, the rate of commands during the purge relative to the rate before it, and the
-// peak memory of the nodes (Linux only).
+// Erases 20 scattered events and then a tenth of all events, while commands run on that stream and on a smaller one
+// without erasures. Prints one JSON line per erasure, with the time to hide and to purge, the peak memory of the nodes
+// (Linux only), and for each stream its rate of commands before the erasure and the share of it during and after the
+// purge. Fails if an erased event is readable or another event is missing.
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -19,10 +20,10 @@ const option = (name) => Number(values[name] ?? DEFAULTS[name]);
 
 const BATCH = 500;
 const EVENTS_PER_AGGREGATE = 20;
-const aggregates = Math.floor(option('events') / EVENTS_PER_AGGREGATE);
+const aggregatesFor = (events) => 10 * Math.ceil(events / EVENTS_PER_AGGREGATE / 10);
 
 /** Each aggregate's events are spread evenly over the log, and so are the tagged ones. */
-async function fill(client) {
+async function fill({ client, aggregates }) {
   const total = aggregates * EVENTS_PER_AGGREGATE;
   for (let first = 0; first < total; first += BATCH) {
     const events = Array.from({ length: Math.min(BATCH, total - first) }, (_, at) => ({
@@ -35,12 +36,13 @@ async function fill(client) {
 }
 
 /** Runs commands on aggregates that are never erased, until `finished` resolves. Returns their rate. */
-async function commandsPerSecond(client, finished) {
+async function commandsPerSecond(stream, finished) {
+  const { client, aggregates, concurrency } = stream;
   let [count, isFinished] = [0, false];
   const startMs = performance.now();
   const work = async () => {
-    for (; !isFinished; count++) {
-      const namespace = `/customers/${10 * Math.floor((Math.random() * aggregates) / 10) + 1}`;
+    for (; !isFinished; count++, stream.events++) {
+      const namespace = `/customers/${5 * randomInt(aggregates / 5) + randomInt(1, 5)}`;
       await client.aggregate(namespace, 0, (sum) => sum + 1).change(() => [{ namespace, data: { note: 'changed' } }]);
     }
   };
@@ -49,7 +51,11 @@ async function commandsPerSecond(client, finished) {
     .finally(() => {
       isFinished = true;
     });
-  return (await Promise.all([rate, ...Array.from({ length: option('concurrency') }, work)]))[0];
+  return (await Promise.all([rate, ...Array.from({ length: concurrency }, work)]))[0];
+}
+
+function ratesOf(streams, finished = sleep(1000 * option('seconds'))) {
+  return Promise.all(streams.map((stream) => commandsPerSecond(stream, finished)));
 }
 
 function peakMebibytes({ pid }) {
@@ -57,8 +63,9 @@ function peakMebibytes({ pid }) {
   return existsSync(path) ? Math.round(Number(/VmHWM:\s*(\d+)/.exec(readFileSync(path, 'utf8'))[1]) / 1024) : undefined;
 }
 
-async function measure(cluster, client, selector) {
-  const before = await commandsPerSecond(client, sleep(1000 * option('seconds')));
+async function measure(cluster, streams, selector) {
+  const [{ client }] = streams;
+  const before = await ratesOf(streams);
   const peakMiBBefore = cluster.children.map(peakMebibytes);
   const startMs = performance.now();
   const result = {};
@@ -68,22 +75,41 @@ async function measure(cluster, client, selector) {
     await erasure.purged();
     result.purgedMs = Math.round(performance.now() - startMs);
   };
-  const during = await commandsPerSecond(client, erase());
-  for await (const { id } of client.read(selector)) assert.fail(`event ${id} was not erased`);
-  const commandRatio = Number((during / before).toFixed(2));
+  const during = await ratesOf(streams, erase());
   const peakMiB = cluster.children.map(peakMebibytes);
-  print({ ...result, commandsPerSecond: Math.round(during), commandRatio, peakMiBBefore, peakMiB });
+  const after = await ratesOf(streams);
+  for await (const { id } of client.read(selector)) assert.fail(`event ${id} was not erased`);
+  streams[0].events -= result.events;
+  const [commands, otherStream] = before.map((rate, at) => ({
+    perSecondBefore: Math.round(rate),
+    ratioDuring: Number((during[at] / rate).toFixed(2)),
+    ratioAfter: Number((after[at] / rate).toFixed(2)),
+  }));
+  print({ ...result, peakMiBBefore, peakMiB, commands, otherStream });
+}
+
+function streamOf(client, share) {
+  const aggregates = aggregatesFor(share * option('events'));
+  const concurrency = Math.ceil(share * option('concurrency'));
+  return { client, aggregates, concurrency, events: aggregates * EVENTS_PER_AGGREGATE };
 }
 
 const cluster = await startCluster({ portBase: option('port'), size: option('nodes') });
 const client = new FlotillaClient({ hosts: cluster.hosts });
+const streams = [streamOf(client, 1), streamOf(client.forStream('other'), 0.1)];
 try {
-  await fill(client);
+  await client.createStream('other');
+  for (const stream of streams) await fill(stream);
   // A warm-up, which also lets the index catch up.
-  await commandsPerSecond(client, sleep(1000 * option('seconds')));
-  await measure(cluster, client, { glob: '/customers/0' });
-  await measure(cluster, client, { tags: ['tenth'] });
+  await ratesOf(streams);
+  await measure(cluster, streams, { glob: '/customers/0' });
+  await measure(cluster, streams, { tags: ['tenth'] });
+  for (const stream of streams) {
+    let events = 0;
+    for await (const _ of stream.client.read()) events++;
+    assert.equal(events, stream.events, 'the number of events that were not erased');
+  }
 } finally {
-  await client.close();
+  for (const stream of streams) await stream.client.close();
   await cluster.stop();
 }
