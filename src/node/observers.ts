@@ -17,6 +17,8 @@ import {
 import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 import { mirrorDeprecated } from './compat/deprecated-metrics.js';
 
+const LOGGED_RANGES = 100;
+
 /** Records a Raft group's events in the node-wide metrics and logs the important ones. */
 export function observeGroup(
   self: ActorId,
@@ -94,6 +96,12 @@ export function observeStream(
         logger.warn({ group, code, reason: message }, 'failed to purge erased events; will retry'),
       copyDeleted: (path) =>
         logger.warn({ group, path }, 'deleted a quarantined or replaced copy, because it may hold erased events'),
+      eventsLost: (counters) =>
+        logger.error(
+          { group, ranges: counters.length, counters: counters.slice(0, LOGGED_RANGES) },
+          'a peer has purged events that were never erased, so this replica lacks them; ' +
+            'see "Events lost in a purge" in docs/operations/runbook.md',
+        ),
     },
     retentionFailed: ({ code, message }) =>
       logger.warn({ group, code, reason: message }, 'failed to apply retention limits; will retry'),

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
-import { purgeRecord } from '../stream/index.js';
+import { asRestored, purgeRecord } from '../stream/index.js';
 import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
 import { type BackupFolder, tailOf } from './backup-folder.js';
 
@@ -34,7 +34,7 @@ export async function* recordsThrough(
     let waiting: LogRecord[] = [];
     let bytes = 0;
     for (const stored of records) {
-      const record = erased === undefined ? stored : purgeRecord(stored, erased);
+      const record = asRestored(erased === undefined ? stored : purgeRecord(stored, erased));
       const cut = point === undefined ? undefined : cutRecord(record, tail, point);
       const kept = cut === undefined ? record : cut.kept;
       if (kept !== undefined) {

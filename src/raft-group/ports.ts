@@ -119,8 +119,8 @@ export interface Redaction {
   /** The index of the last erasure record that this redaction covers. */
   readonly through: LogIndex;
   readonly counters: CounterSet;
-  /** Returns a record as it will be after the purge. */
-  apply(record: LogRecord): LogRecord;
+  /** Returns records as they will be after the purge. Returns a promise if that takes more than a time slice. */
+  apply(records: readonly LogRecord[]): LogRecord[] | Promise<LogRecord[]>;
 }
 
 /** Undefined if there is nothing to hide. It is a promise only while new erasures are being loaded. */

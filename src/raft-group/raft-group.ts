@@ -232,9 +232,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     const redaction = this.redaction();
     if (redaction === undefined) return this.readUnredacted(from, to, maxBytes);
     if (redaction instanceof Promise) return redaction.then(() => this.read(from, to, maxBytes));
-    const redact = (records: LogRecord[]): LogRecord[] => records.map((record) => redaction.apply(record));
     const records = this.readUnredacted(from, to, maxBytes);
-    return records instanceof Promise ? records.then(redact) : redact(records);
+    return records instanceof Promise ? records.then((read) => redaction.apply(read)) : redaction.apply(records);
   }
 
   /** Like {@link read}, but the records may still hold erased events. */
@@ -257,12 +256,15 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.log.indexOfCounter(counter);
   }
 
-  /** Returns the record that contains this event counter, if it is cached. */
+  /** Returns the record that contains this event counter, if it is cached and holds no hidden event. */
   cachedRecordOf(counter: Counter): LogRecord | undefined {
     const redaction = this.redaction();
     if (redaction instanceof Promise) return undefined;
     const record = this.parts.log.cachedRecordOf(counter);
-    return record === undefined || redaction === undefined ? record : redaction.apply(record);
+    if (record === undefined || redaction === undefined) return record;
+    return redaction.counters.overlaps(record.firstCounter, record.firstCounter + record.eventCount - 1)
+      ? undefined
+      : record;
   }
 
   /** Returns the index of the first record at or after a time, committed or not, or undefined if there is none. */

@@ -27,6 +27,11 @@ export interface StoredPurge {
   readonly through: LogIndex;
   /** Reports an applied erasure record, so that repairs do not fetch its events again. */
   noteErasure(index: LogIndex): void;
+  /**
+   * Sets the listener for records that a peer may have purged. A purge passes those that it reads and that the previous
+   * purge did not cover, and a repair those that it fetches. Both wait for the listener.
+   */
+  onReceived(listener: (records: readonly LogRecord[]) => Promise<void>): void;
   /** Purges the segments, the checkpoints and the journal. Rejects with DISK_NEARLY_FULL if a copy does not fit. */
   purgeLog(purge: RecordPurge, pacing: PurgePacing): Promise<void>;
   /**

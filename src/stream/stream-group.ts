@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Semaphore, TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
-import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
+import type { CounterRange, InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { ActiveVersion, Clock, Deadlines, RaftGroup } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
 import type { Erasure } from './erasure/erasure.js';
@@ -35,6 +35,8 @@ export interface ErasureObserver {
   purgeDelayed(error: FlotillaError): void;
   /** Called when a purge has deleted a quarantined or replaced copy of the replica. */
   copyDeleted(path: string): void;
+  /** Called when a peer has sent blanks in place of events that no erasure lists. */
+  eventsLost(counters: readonly CounterRange[]): void;
 }
 
 /** Called on the stream's leader. */

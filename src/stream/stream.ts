@@ -147,7 +147,7 @@ export class Stream {
       this.settle(progress, batch),
     );
     this.consumers = consumers;
-    const hidden = new HiddenEvents(group, stored.purge, (counters) => consumers.erase(counters));
+    const hidden = new HiddenEvents(group, stored.purge, turns, (counters) => consumers.erase(counters));
     this.hidden = hidden;
     group.redaction = () => hidden.current();
     const webhooks = new Webhooks(options, consumers);

@@ -17,6 +17,7 @@ import {
   versionRequiredByState,
 } from '../../machine/stream/index.js';
 import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
+import { asRestored } from '../../stream/index.js';
 import {
   decodeCheckpoint,
   follows,
@@ -146,7 +147,7 @@ function sealedBehind({ tail, machine }: OpenLog, record: LogRecord): LogRecord 
     if (rulesAfter(record) === 'legacy') return noOpAfter(tail, record, LEGACY_RULES_START);
     return noOpAfter(tail, record, machine.isLegacy ? LEGACY_RULES_END : new Uint8Array(0));
   }
-  if (record.previousChecksum === tail.checksum) return record;
+  if (record.previousChecksum === tail.checksum) return asRestored(record);
   const { kind, term, eventCount, payload, timeMs: appendedMs } = record;
   const unsealed = { kind, term, eventCount, payloadBytes: payload.byteLength, appendedMs };
   return sealRecord(tail, unsealed, (target) => target.set(payload));

@@ -1,6 +1,7 @@
 import { consecutive, FlotillaError } from '../../base/index.js';
 import { ERASED_NAMESPACE, type Event, isSystemNamespace } from '../../event/index.js';
 import { decodeErasure } from '../../machine/stream/index.js';
+import type { StreamObserver } from '../../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
@@ -95,6 +96,15 @@ export class ErasureHistory {
         throw new Violation('purged events are in no file', `${path} of node ${actor} holds event ${counter}`);
     }
   }
+}
+
+/** Without a bug, no replica may report that a purge has lost events. */
+export function observingLosses(actor: number, onViolation: (violation: Violation) => void): StreamObserver {
+  const ignore = (): void => undefined;
+  const eventsLost = (counters: unknown): void =>
+    onViolation(new Violation('every blank has an erasure', `node ${actor} lacks ${JSON.stringify(counters)}`));
+  const erasure = { erased: ignore, purged: ignore, purgeDelayed: ignore, copyDeleted: ignore, eventsLost };
+  return { removed: ignore, retentionFailed: ignore, erasure };
 }
 
 export function eventsIn(record: LogRecord): Event[] {

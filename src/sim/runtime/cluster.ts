@@ -16,7 +16,7 @@ import type { QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
 import type { LogRecord, Membership } from '../../wire/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
-import { ErasureHistory } from '../checks/erasure-history.js';
+import { ErasureHistory, observingLosses } from '../checks/erasure-history.js';
 import { GroupHistory } from '../checks/group-history.js';
 import { ObservedGroup } from '../checks/observed-group.js';
 import { type ObservedReplica, observedStorage } from '../checks/observed-replica.js';
@@ -179,6 +179,9 @@ export class Cluster {
       hosted: (group) => ({
         group,
         observer: this.observed(group).replicaOf(actor).observer(),
+        streamObserver: observingLosses(actor, (violation) => {
+          this.violation ??= violation;
+        }),
         retentionCheckMs: RETENTION_CHECK_MS,
       }),
       links: {

@@ -51,6 +51,7 @@ export class LogPurge implements StoredPurge {
   private readonly node: NodePurge;
   private readonly incarnation: string;
   private witnesses: readonly Witness[] = [];
+  private listener: ((records: readonly LogRecord[]) => Promise<void>) | undefined;
   /**
    * For each segment, the last erasure record whose data is known to be purged from it, so that a retry skips the
    * segment.
@@ -82,6 +83,11 @@ export class LogPurge implements StoredPurge {
   noteErasure(index: LogIndex): void {
     const { repairs } = this.log;
     if (index > repairs.erasureIndex) repairs.erasureIndex = index;
+  }
+
+  onReceived(listener: (records: readonly LogRecord[]) => Promise<void>): void {
+    this.listener = listener;
+    this.log.repairs.onFetched = listener;
   }
 
   async purgeLog(erased: RecordPurge, pacing: PurgePacing): Promise<void> {
@@ -168,6 +174,7 @@ export class LogPurge implements StoredPurge {
         if (turns.isDue) await turns.next();
         if ((await runSliced(turns, erased.purging(record))) !== record) return true;
       }
+      await this.reportReceived(records);
       this.noteWitness(segment, records);
       if (records.length === 0) break;
       next = logIndex(next + records.length);
@@ -187,6 +194,7 @@ export class LogPurge implements StoredPurge {
     let witness: LogRecord | undefined;
     const replacement = await this.log.repairs.rewrite(segment, {
       rewrite: async (records) => {
+        await this.reportReceived(records);
         const purged: LogRecord[] = [];
         for (const record of records) {
           if (turns.isDue) await turns.next();
@@ -201,6 +209,10 @@ export class LogPurge implements StoredPurge {
     });
     if (replacement !== undefined && witness !== undefined) this.noteWitness(replacement, [witness]);
     return replacement;
+  }
+
+  private reportReceived(records: readonly LogRecord[]): Promise<void> | undefined {
+    return this.listener?.(records.filter(({ purgedBy = 0 }) => purgedBy > this.through));
   }
 
   /** Keeps the most recently purged record of each segment as its `Witness`. */

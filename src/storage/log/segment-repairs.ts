@@ -57,6 +57,8 @@ export class SegmentRepairs {
    * The index of the replica's last erasure record. Peers that have not applied it may still hold the erased events.
    */
   erasureIndex = logIndex(0);
+  /** Called with the records that came from a peer. A rejection abandons the rebuild. */
+  onFetched: ((records: readonly LogRecord[]) => Promise<void>) | undefined;
 
   constructor(parts: LogParts) {
     this.parts = parts;
@@ -244,6 +246,7 @@ export class SegmentRepairs {
           (await source?.fetch(damaged.group, next, end.index, this.erasureIndex)) ?? [],
         );
         fetched += records.length;
+        if (records.some(({ purgedBy }) => purgedBy !== undefined)) await this.onFetched?.(records);
       }
       if (records.length === 0) throw new FlotillaError('DATA_LOSS', `no reachable node has record ${next}`);
       await rebuilt.write(tail, rewriting === undefined ? records : await rewriting.rewrite(records));

@@ -1,10 +1,11 @@
-import { CounterSet, counter, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { CounterSet, counter, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { StoredPurge } from '../ports.js';
 import { firstOf, type StreamGroup } from '../stream-group.js';
 import { erasureRecords } from './erasure-records.js';
-import { purgeRecord } from './purged-record.js';
+import { purgingRecord } from './purged-record.js';
 
 /** The events of the erasure records that were loaded together. */
 interface Loaded {
@@ -16,6 +17,7 @@ interface Loaded {
 export class HiddenEvents {
   private readonly group: StreamGroup;
   private readonly stored: StoredPurge | undefined;
+  private readonly turns: TimeSlices;
   private readonly onLoaded: (counters: CounterSet) => void;
   private loaded: Loaded[] = [];
   private loadedThrough: LogIndex;
@@ -23,9 +25,15 @@ export class HiddenEvents {
   private redaction: Redaction | undefined;
 
   /** `onLoaded` receives the events of new erasures, without the expired ones. */
-  constructor(group: StreamGroup, stored: StoredPurge | undefined, onLoaded: HiddenEvents['onLoaded']) {
+  constructor(
+    group: StreamGroup,
+    stored: StoredPurge | undefined,
+    turns: TimeSlices,
+    onLoaded: HiddenEvents['onLoaded'],
+  ) {
     this.group = group;
     this.stored = stored;
+    this.turns = turns;
     this.onLoaded = onLoaded;
     this.loadedThrough = stored?.through ?? logIndex(0);
   }
@@ -57,7 +65,8 @@ export class HiddenEvents {
   /** Forgets the erasures up to a record, once no file or cache of this replica holds their events. */
   purged(through: LogIndex): void {
     this.loaded = this.loaded.filter((each) => each.through > through);
-    this.redaction = this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded);
+    this.redaction =
+      this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded, this.turns);
   }
 
   private async load(): Promise<Redaction | undefined> {
@@ -76,7 +85,7 @@ export class HiddenEvents {
       const erased = CounterSet.union(sets);
       this.loaded.push({ through, counters: CounterSet.union([erased, CounterSet.range(1, firstCounter - 1)]) });
       this.loadedThrough = through;
-      this.redaction = new PendingPurge(through, this.loaded);
+      this.redaction = new PendingPurge(through, this.loaded, this.turns);
       this.onLoaded(erased);
     }
     return this.redaction;
@@ -89,16 +98,35 @@ class PendingPurge implements Redaction {
   readonly counters: CounterSet;
   private readonly recent = new Map<LogIndex, LogRecord>();
   private recentBytes = 0;
+  /** The records that are being encoded over several time slices. Concurrent reads share that work. */
+  private readonly running = new Map<LogIndex, Promise<LogRecord>>();
+  private readonly turns: TimeSlices;
 
-  constructor(through: LogIndex, loaded: readonly Loaded[]) {
+  constructor(through: LogIndex, loaded: readonly Loaded[], turns: TimeSlices) {
+    this.turns = turns;
     this.through = through;
     this.counters = CounterSet.union(loaded.map(({ counters }) => counters));
   }
 
-  apply(record: LogRecord): LogRecord {
-    const known = this.recent.get(record.index);
-    if (known !== undefined) return known;
-    const purged = purgeRecord(record, this);
+  apply(records: readonly LogRecord[], done: LogRecord[] = []): LogRecord[] | Promise<LogRecord[]> {
+    for (let record = records[done.length]; record !== undefined; record = records[done.length]) {
+      const purged = this.recent.get(record.index) ?? this.running.get(record.index) ?? this.purge(record);
+      if (purged instanceof Promise) return purged.then((each) => this.apply(records, done.concat(each)));
+      done.push(purged);
+    }
+    return done;
+  }
+
+  private purge(record: LogRecord): LogRecord | Promise<LogRecord> {
+    const purged = runSliced(this.turns, this.purging(record));
+    if (!(purged instanceof Promise)) return purged;
+    const running = purged.finally(() => this.running.delete(record.index));
+    this.running.set(record.index, running);
+    return running;
+  }
+
+  private *purging(record: LogRecord): Work<LogRecord> {
+    const purged = yield* purgingRecord(record, this);
     if (purged === record) return record;
     for (const [index, { bytes }] of this.recent) {
       if (this.recentBytes + purged.bytes.byteLength <= LIMITS.hiddenRecordBytes) break;

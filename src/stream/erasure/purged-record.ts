@@ -1,4 +1,4 @@
-import { asciiBytes, type CounterSet, counter, finish, type Work } from '../../base/index.js';
+import { asciiBytes, type CounterSet, counter, finish, logIndex, type Work } from '../../base/index.js';
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
@@ -16,6 +16,7 @@ import {
   writeBatchHeader,
 } from '../../event/index.js';
 import {
+  type CounterRange,
   decodeProgress,
   type Erased,
   encodeProgress,
@@ -25,7 +26,8 @@ import {
   withoutResponse,
 } from '../../machine/stream/index.js';
 import {
-  compressBody,
+  batchesOf,
+  compressingBody,
   eventIn,
   type LogRecord,
   openingStoredBatch,
@@ -35,6 +37,33 @@ import {
   withPurgedPayload,
 } from '../../wire/index.js';
 import type { RecordPurge } from '../ports.js';
+
+/**
+ * The `purgedBy` of a record that was restored with blanks. Their erasure need not be in this log: it may follow the
+ * restore point, or have been applied only to the backup. Later purges keep this value.
+ */
+export const RESTORED_PURGE = logIndex(0);
+
+/** Unlinks a record of a backup from the erasure for which it was purged, if any. */
+export function asRestored(record: LogRecord): LogRecord {
+  return record.purgedBy === undefined ? record : withPurgedPayload(record, [record.payload], RESTORED_PURGE);
+}
+
+/** Finds the counters of a record's blanks, in order. */
+export function* findingBlanks(record: LogRecord): Work<CounterRange[]> {
+  const ranges: [number, number][] = [];
+  for (const batch of record.kind === 'events' ? batchesOf(record) : []) {
+    const reader = yield* openingStoredBatch(batch);
+    const blank = reader.namespaces.indexOf(ERASED_NAMESPACE);
+    for (let position = 0; blank !== -1 && position < reader.count; position++) {
+      if (reader.namespaceIndexOf(position) !== blank) continue;
+      const [found, last] = [batch.header.baseCounter + position, ranges.at(-1)];
+      if (last?.[1] === found - 1) last[1] = found;
+      else ranges.push([found, found]);
+    }
+  }
+  return ranges;
+}
 
 /**
  * Removes erased events from a record, along with the derived data that may quote them. Returns the same object if it
@@ -48,7 +77,8 @@ export function recordPurgeOf(erased: Erased): RecordPurge {
   return { through: erased.through, counters: erased.counters, purging: (record) => purgingRecord(record, erased) };
 }
 
-function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<LogRecord> {
+/** Like {@link purgeRecord}, but yields periodically. */
+export function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<LogRecord> {
   const { kind, index, payload } = record;
   if (index >= through) return record;
   if (kind === 'aggregate-snapshot' || kind === 'attributed-snapshot')
@@ -79,11 +109,16 @@ function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<
     baseCounter: counter(last.baseCounter + last.count),
   };
   pieces.push(encodePart(header, asciiBytes(JSON.stringify([...digests.values()])), 0));
-  return withPurgedPayload(record, pieces, through);
+  // A restore or a salvage that recomputes the checksums drops the trailer, but keeps the blanks.
+  const { purgedBy } = record;
+  const isRestored = purgedBy === undefined ? (yield* findingBlanks(record)).length > 0 : purgedBy === RESTORED_PURGE;
+  return withPurgedPayload(record, pieces, isRestored ? RESTORED_PURGE : through);
 }
 
 const NO_DATA = new Uint8Array(0);
 const EVENTS_PER_YIELD = 512;
+/** Decoding an event can decompress its data. */
+const DATA_BYTES_PER_YIELD = 256 * 1024;
 
 /** Replaces a batch's erased events with empty placeholders. Returns undefined if none are left to replace. */
 function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array | undefined> {
@@ -96,18 +131,21 @@ function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array 
   if (next >= end) return undefined;
 
   const events: NewEvent[] = [];
-  for (let position = 0; position < count; position++) {
+  for (let position = 0, bytes = 0; position < count; position++) {
     // The replicated schedule is derived from the delivery times, so placeholders keep them.
     const { deliverAt, delayMs } = reader.scheduleOf(position);
     const event = counters.has(baseCounter + position)
       ? { namespace: ERASED_NAMESPACE, data: NO_DATA }
       : eventIn(batch, reader, position);
     events.push(reader.columns.schedules === undefined ? event : { ...event, deliverAt, delayMs });
-    if (events.length % EVENTS_PER_YIELD === 0) yield;
+    bytes += event.data.byteLength;
+    if (events.length % EVENTS_PER_YIELD !== 0 && bytes < DATA_BYTES_PER_YIELD) continue;
+    bytes = 0;
+    yield;
   }
   const plain = packBody(events);
   yield;
-  const { body, checksum } = isCompressed(batch.body) ? compressBody(plain) : plain;
+  const { body, checksum } = isCompressed(batch.body) ? yield* compressingBody(plain) : plain;
   return encodePart(batch.header, body, checksum);
 }
 

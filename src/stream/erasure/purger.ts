@@ -3,6 +3,7 @@ import type { Timer } from '../../raft-group/index.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { PurgePacing, StoredPurge } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
+import { BlankCheck } from './blank-check.js';
 import type { HiddenEvents } from './hidden-events.js';
 import { recordPurgeOf } from './purged-record.js';
 
@@ -25,6 +26,7 @@ export class Purger {
   private readonly options: PurgerOptions;
   private readonly hidden: HiddenEvents;
   private readonly index: EventIndex;
+  private readonly blanks: BlankCheck;
   /** Set from the moment that a purge is scheduled until it has finished. */
   private isBusy = false;
   private isStopped = false;
@@ -38,6 +40,8 @@ export class Purger {
     this.options = options;
     this.hidden = hidden;
     this.index = index;
+    this.blanks = new BlankCheck(options.group, options.budget.turns);
+    options.stored.purge?.onReceived((records) => this.blanks.add(records));
   }
 
   get progress(): PurgeProgress {
@@ -52,11 +56,12 @@ export class Purger {
     };
   }
 
-  /** Schedules a purge if an erasure was applied. Called frequently. */
+  /** Schedules a purge if an erasure was applied, or a repair has fetched purged records. Called frequently. */
   notice(): void {
     const { group, stored, clock } = this.options;
     const { purge } = stored;
-    if (purge === undefined || group.state.machine.erasureIndex <= purge.through || this.isStopped) return;
+    if (purge === undefined || this.isStopped) return;
+    if (group.state.machine.erasureIndex <= purge.through && !this.blanks.isPending) return;
     // Loading starts now, so that consumer groups drop the events without waiting for a read.
     if (this.problem === '') void this.hidden.current();
     if (this.isBusy) return;
@@ -95,7 +100,7 @@ export class Purger {
   private async purge(stored: StoredPurge): Promise<void> {
     const { group, budget, streamObserver } = this.options;
     const erased = await this.hidden.current();
-    if (erased === undefined) return;
+    if (erased === undefined) return await this.checkBlanks();
     const { through } = erased;
     const pacing: PurgePacing = {
       turns: budget.turns,
@@ -103,6 +108,7 @@ export class Purger {
       pace: (bytes) => this.pace(bytes),
     };
     await stored.purgeLog(recordPurgeOf(erased), pacing);
+    await this.checkBlanks();
     group.evictThrough(through);
     await this.index.purge({ through, counters: [...erased.counters.ranges()] });
     await this.pace(0);
@@ -112,6 +118,12 @@ export class Purger {
     await stored.finish(through);
     this.hidden.purged(through);
     streamObserver?.erasure?.purged(through);
+  }
+
+  /** The replica keeps running, because the same fault may have affected every other copy. */
+  private async checkBlanks(): Promise<void> {
+    const unlisted = await this.blanks.takeUnlisted();
+    if (unlisted.length > 0) this.options.streamObserver?.erasure?.eventsLost(unlisted);
   }
 
   private async pace(bytes: number): Promise<void> {

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { assert, LIMITS, messageOf, type Work } from '../../base/index.js';
+import { assert, finish, LIMITS, messageOf, type Work } from '../../base/index.js';
 import {
   COMPRESSED_PREFIX_BYTES,
   isCompressed,
@@ -17,7 +17,7 @@ import {
   SUMMARY_BYTES,
 } from './batch-body.js';
 import { binaryHeader, malformed } from './body-cursor.js';
-import { compressData, DataBlocks } from './data-blocks.js';
+import { compressingData, DataBlocks } from './data-blocks.js';
 
 /** Smaller data is not worth the fixed cost of compression. */
 const DATA_BYTES_MIN = 2048;
@@ -26,10 +26,15 @@ const SHARE_MAX = 7 / 8;
 
 /** Compresses the data column of a plain body. Returns its argument if that would save too little. */
 export function compressBody(plain: PackedBody): PackedBody {
+  return finish(compressingBody(plain));
+}
+
+/** Like {@link compressBody}, but yields periodically. */
+export function* compressingBody(plain: PackedBody): Work<PackedBody> {
   const { byteLength } = plain.body;
   if (byteLength < DATA_BYTES_MIN || byteLength > LIMITS.decompressedBodyBytes) return plain;
   const data = dataColumnIn(plain.body);
-  const pieces = data.byteLength < DATA_BYTES_MIN ? undefined : compressData(data, SHARE_MAX);
+  const pieces = data.byteLength < DATA_BYTES_MIN ? undefined : yield* compressingData(data, SHARE_MAX);
   if (pieces === undefined) return plain;
   const prefix = Buffer.allocUnsafe(COMPRESSED_PREFIX_BYTES);
   prefix.set([plain.body[0] ?? 0, ...binaryHeader(SUMMARY_BYTES), COMPRESSED_VERSION]);

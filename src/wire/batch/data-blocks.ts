@@ -1,4 +1,4 @@
-import { FlotillaError, messageOf, present } from '../../base/index.js';
+import { FlotillaError, messageOf, present, type Work } from '../../base/index.js';
 import { compressBlock, decompressBlock } from './block-codec.js';
 import { malformed } from './body-cursor.js';
 
@@ -10,7 +10,7 @@ const LENGTH_BYTES = 2;
  * Returns the pieces of a compressed data column: the length of each block, then the blocks. Returns undefined early if
  * neither the first nor the middle block shrinks to `share` of its size.
  */
-export function compressData(data: Uint8Array, share: number): Uint8Array[] | undefined {
+export function* compressingData(data: Uint8Array, share: number): Work<Uint8Array[] | undefined> {
   const count = Math.ceil(data.byteLength / BLOCK_BYTES);
   const blocks = new Array<Uint8Array>(count);
   const plainAt = (index: number): Uint8Array => data.subarray(index * BLOCK_BYTES, (index + 1) * BLOCK_BYTES);
@@ -20,7 +20,10 @@ export function compressData(data: Uint8Array, share: number): Uint8Array[] | un
   };
   if ([0, count >> 1].every((index) => lengthAt(index) > share * plainAt(index).byteLength)) return undefined;
   const lengths = Buffer.allocUnsafe(count * LENGTH_BYTES);
-  for (let index = 0; index < count; index++) lengths.writeUInt16LE(lengthAt(index), index * LENGTH_BYTES);
+  for (let index = 0; index < count; index++) {
+    lengths.writeUInt16LE(lengthAt(index), index * LENGTH_BYTES);
+    yield;
+  }
   return [lengths, ...blocks];
 }
 

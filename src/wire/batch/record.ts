@@ -72,7 +72,7 @@ export interface LogRecord extends RecordHeader {
   readonly payload: Uint8Array;
   /** The whole record, including its header. */
   readonly bytes: Uint8Array;
-  /** The last erasure record for which the payload was rewritten. Absent if it never was. */
+  /** The last erasure record for which the payload was rewritten. Absent if it never was. See `RESTORED_PURGE`. */
   readonly purgedBy?: LogIndex;
 }
 
