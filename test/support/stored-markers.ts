@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { recordsInDatabase } from '../../src/offline/salvage/found-records.js';
 import { piecesOfDatabase } from '../../src/storage/level/raw-scan.js';
+import { isRunName, Run } from '../../src/stream/event-index/run.js';
 import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/wire/index.js';
 
 /** A text that no compressor shortens and that occurs nowhere by chance. */
@@ -12,7 +13,7 @@ export function newMarker(): string {
 
 /**
  * Returns, for each marker, the files below a directory that hold it. It searches their bytes, the decompressed blocks
- * of LevelDB tables, and the decompressed data of the records in databases, journals and backups.
+ * of LevelDB tables and index runs, and the decompressed data of the records in databases, journals and backups.
  */
 export async function filesHolding(root: string, markers: readonly string[]): Promise<Map<string, string[]>> {
   const found = new Map(markers.map((marker): [string, string[]] => [marker, []]));
@@ -32,6 +33,7 @@ async function contentsOf(path: string): Promise<Uint8Array[]> {
   try {
     if (statSync(path).isFile()) {
       const bytes = readFileSync(path);
+      if (isRunName(path)) return [bytes, ...(await leavesOf(basename(path), bytes))];
       return basename(path) === 'ballast' ? [bytes] : [bytes, ...recordsIn(bytes).flatMap(dataOf)];
     }
     if (basename(path) !== 'db') return [];
@@ -46,6 +48,13 @@ async function contentsOf(path: string): Promise<Uint8Array[]> {
     if (Reflect.get(new Object(error), 'code') === 'ENOENT') return [];
     throw error;
   }
+}
+
+async function leavesOf(name: string, file: Buffer): Promise<Uint8Array[]> {
+  const run = await Run.open({ read: (_, at, length) => file.subarray(at, at + length) }, name);
+  const leaves: Uint8Array[] = [];
+  for await (const { bytes } of run.leaves()) leaves.push(bytes);
+  return leaves;
 }
 
 function recordsIn(bytes: Buffer): LogRecord[] {

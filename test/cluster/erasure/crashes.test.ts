@@ -8,9 +8,9 @@ import {
   assertStored,
   contents,
   mentions,
+  NODE_ARGS,
   Person,
-  populate,
-  SEGMENTS,
+  plantEverywhere,
 } from '../../features/erasure/fixture.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { scaled } from '../../support/scale.js';
@@ -20,17 +20,17 @@ const CRASH_AT_STEP = fileURLToPath(new URL('../../support/faults/crash-at-step.
 
 test(
   'a node that is killed at any step of a purge resumes it, and keeps every other event',
-  withCluster({ nodes: 1, args: SEGMENTS }, async (cluster, context) => {
+  withCluster({ nodes: 1, args: NODE_ARGS }, async (cluster, context) => {
     const ann = new Person();
     const node = cluster.node(1);
     const { program } = node;
     const [saved, trigger] = [join(cluster.dataDir, '..', 'saved'), join(cluster.dataDir, '..', 'trigger')];
     await cluster.start();
     const writer = cluster.client();
-    await populate(writer, [ann], scaled(8, 24));
+    const markers = await plantEverywhere(cluster, context, [ann, new Person()], scaled(2, 24));
     const expected = (await contents(writer)).filter((each) => !mentions(each, ann));
     await node.kill('SIGTERM');
-    await assertStored(cluster.dataDir, ann.markers);
+    await assertStored(cluster.dataDir, markers);
     cpSync(cluster.dataDir, saved, { recursive: true });
 
     let step = 0;
@@ -55,7 +55,7 @@ test(
       assert.deepEqual(await contents(client), expected, `step ${step}`);
       await client.close();
       await node.kill('SIGTERM');
-      await assertGone(cluster.dataDir, ann.markers);
+      await assertGone(cluster.dataDir, markers);
     }
     context.diagnostic(`${step} steps`);
     assert.ok(step > 5, `the purge had only ${step} steps`);

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import type { TestContext } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { Receiver } from '../../support/clients/receiver.js';
+import type { Cluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 
@@ -57,7 +60,8 @@ export async function versionIsActive(client: FlotillaClient): Promise<void> {
   await until('version 5 is active', () => toArray(client.erasures()).then(Boolean, () => false));
 }
 
-export const SEGMENTS = ['--segment-bytes', '1MiB'];
+/** Small segments, and the webhook target of {@link plantEverywhere}. */
+export const NODE_ARGS = ['--segment-bytes', '1MiB', '--webhook-allow', '127.0.0.1'];
 
 /** Fills several segments with batches in which the people's events are mixed with unrelated events. */
 export async function populate(client: FlotillaClient, people: readonly Person[], batches = 12): Promise<void> {
@@ -69,4 +73,64 @@ export async function populate(client: FlotillaClient, people: readonly Person[]
     });
     await client.append([filler(), ...people.flatMap((person) => [person.event(), filler()]), filler(), filler()]);
   }
+}
+
+/**
+ * Stores a person's data in every form that a stream has, next to the data of another person. Returns the markers that
+ * erasing the first person must remove.
+ */
+export async function plantEverywhere(
+  cluster: Cluster,
+  context: TestContext,
+  [ann, bob]: readonly [Person, Person],
+  batches = 8,
+): Promise<string[]> {
+  const client = cluster.client({ compression: false });
+  const compressing = cluster.client({ compression: true });
+  const markers = [...ann.markers];
+  const marker = (): string => markers[markers.push(newMarker()) - 1] ?? '';
+  await populate(client, [ann, bob], batches);
+  const text = `${marker()} `.repeat(2000);
+  await compressing.append([ann.event({ data: { text } }), bob.event({ data: { text: 'x'.repeat(9000) } })]);
+  await client.setStream({ schemas: { '/people/*': { type: 'object' } }, deadLetters: true });
+  await client.append([
+    ann.event({ data: { due: marker() }, delayMs: 1 }),
+    ann.event({ data: { pending: marker() }, delayMs: 3_600_000 }),
+    ann.event({ data: ['dead', marker()] }),
+  ]);
+  const snapshot = { name: 'all', version: 1, every: 1 };
+  await client.aggregate({ glob: '/people/*' }, marker(), (state) => state, { snapshot }).read();
+  for await (const delivery of client.group('mail', { glob: '/people/*', order: 'all' }).deliveries()) {
+    await delivery.park(marker());
+    break;
+  }
+
+  const answer = marker();
+  const receiver = await Receiver.start(() => (response) => response.writeHead(500).end(answer));
+  context.after(() => receiver.stop());
+  const hook = client.webhook('hook');
+  await hook.create({ url: receiver.url, glob: '/people/*', maxDeliveries: 1, start: 'beginning' });
+  await until('all events are parked', async () => (await hook.info()).parked === 2 * batches + 3);
+  await hook.pause();
+  // Append more, so that the webhook's response bodies are also stored in the checkpoint of a later segment.
+  await populate(client, [ann], 6);
+  const own = (await contents(client)).filter((each) => mentions(each, ann));
+  for (const root of ['/$parked', '/$dead', '/$due'])
+    assert.ok(
+      own.some((each) => each.includes(root)),
+      root,
+    );
+  await Promise.all([client.close(), compressing.close()]);
+  return markers;
+}
+
+/** Waits until each kind of file in a replica holds one of the markers, and then checks that none is missing. */
+export async function assertStoredEverywhere(directory: string, markers: readonly string[]): Promise<void> {
+  let missing = [/\.ldb$/, /\.log$/, /\.run$/, /checkpoint$/];
+  await until('segments, the index and a checkpoint hold markers', async () => {
+    const files = [...(await filesHolding(directory, markers)).values()].flat();
+    missing = missing.filter((kind) => !files.some((file) => kind.test(file)));
+    return missing.length === 0;
+  });
+  await assertStored(directory, markers);
 }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { CounterSet } from '../../../src/base/index.js';
 import {
   backUp,
   dumpNode,
@@ -11,25 +12,31 @@ import {
   verifyBackup,
   verifyNode,
 } from '../../../src/offline/index.js';
+import { LogPurge } from '../../../src/storage/log/log-purge.js';
+import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
+import type { PurgePacing } from '../../../src/stream/index.js';
+import type { RecordPurge } from '../../../src/stream/ports.js';
 import { toArray } from '../../cluster/compat/to-array.js';
-import { Receiver } from '../../support/clients/receiver.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
+import { filesHolding } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 import {
   assertGone,
   assertStored,
+  assertStoredEverywhere,
   contents,
   mentions,
+  NODE_ARGS,
   Person,
+  plantEverywhere,
   populate,
-  SEGMENTS,
   versionIsActive,
 } from './fixture.js';
 
-const SINGLE = { nodes: 1, args: [...SEGMENTS, '--webhook-allow', '127.0.0.1'] };
-const SNAPSHOT = { snapshot: { name: 'all', version: 1, every: 1 } };
+const SINGLE = { nodes: 1, args: NODE_ARGS };
+const lossesOf = ({ logPath }: { logPath: string }): string[] =>
+  readFileSync(logPath, 'utf8').match(/^.*events that were never erased.*$/gm) ?? [];
 
 const replicaOf = (cluster: Cluster, actor: number): string => join(cluster.dataDir, `node-${actor}`, 'groups', '1');
 
@@ -37,34 +44,13 @@ test(
   'a purge leaves no erased data in any file of the node or its backup, and changes no other event',
   withEmbeddedCluster(SINGLE, async (cluster, context) => {
     const [ann, bob] = [new Person(), new Person()];
-    const client = cluster.client({ compression: false });
+    const client = cluster.client();
     const directory = join(cluster.dataDir, 'backup');
-    await populate(client, [ann, bob]);
-    const [compressed, answered] = [newMarker(), newMarker()];
-    const text = `${compressed} `.repeat(2000);
-    await cluster
-      .client({ compression: true })
-      .append([ann.event({ data: { text } }), bob.event({ data: { text: 'x'.repeat(9000) } })]);
-    await client.setStream({ schemas: { '/people/*': { type: 'object' } }, deadLetters: true });
-    await client.append([
-      ann.event({ delayMs: 1 }),
-      ann.event({ delayMs: 3_600_000 }),
-      ann.event({ data: [ann.fields.data] }),
-    ]);
-    await client.aggregate({ glob: '/people/*' }, '', (all, event) => all + event.text().slice(0, 40), SNAPSHOT).read();
-
-    const receiver = await Receiver.start(() => (response) => response.writeHead(500).end(answered));
-    context.after(() => receiver.stop());
-    const hook = client.webhook('hook');
-    await hook.create({ url: receiver.url, glob: '/people/*', maxDeliveries: 1, start: 'beginning' });
-    await until('all events are parked', async () => (await hook.info()).parked === 27);
-    await hook.pause();
-    // Append more, so that the webhook's response bodies are also stored in the checkpoints of later segments.
-    await populate(client, [ann], 8);
+    const markers = await plantEverywhere(cluster, context, [ann, bob]);
     await backUp({ client, stream: 'default', directory });
     const before = await contents(client);
-    const markers = [...ann.markers, compressed, answered];
-    for (const place of [join(cluster.dataDir, 'node-1'), directory]) await assertStored(place, markers);
+    await assertStoredEverywhere(replicaOf(cluster, 1), markers);
+    await assertStored(directory, markers);
 
     await (await client.erase(ann.selector)).purged();
     await backUp({ client, stream: 'default', directory });
@@ -143,30 +129,88 @@ test(
   }),
 );
 
+for (const when of ['before', 'after'])
+  test(
+    `an absent replica is reported, and on its return purges its log and a copy quarantined ${when} the erasure`,
+    withEmbeddedCluster({ args: NODE_ARGS }, async (cluster, context) => {
+      const ann = new Person();
+      const client = cluster.client();
+      const markers = await plantEverywhere(cluster, context, [ann, new Person()]);
+      await cluster.equalDumps();
+      const [absent] = await cluster.followers();
+      assert.ok(absent !== undefined);
+      const quarantine = join(cluster.dataDir, `node-${absent.actor}`, 'damaged-1');
+      await assertStoredEverywhere(replicaOf(cluster, absent.actor), markers);
+      await absent.close();
+      rmSync(join(replicaOf(cluster, absent.actor), 'marker'));
+      if (when === 'before') {
+        await cluster.start();
+        await until('the replica has resynced', async () => (await absent.dump().catch(() => [])).length > 0);
+        await cluster.equalDumps();
+        await absent.close();
+        await assertStored(quarantine, markers);
+      }
+      const expected = (await contents(client)).filter((each) => !mentions(each, ann));
+
+      const erasure = await client.erase(ann.selector);
+      await until('only the absent replica is left', async () => {
+        const left = (await erasure.progress()).filter(({ state }) => state !== 'purged');
+        return left.length === 1 && left[0]?.actorId === absent.actor && left[0].state === 'unreachable';
+      });
+      await assertStored(replicaOf(cluster, absent.actor), ann.markers);
+      const starting = cluster.start();
+      // Poll without pauses, to catch the moment in which a quarantined replica is outside the Raft configuration.
+      for (let isPurged = false; !isPurged; ) {
+        const replicas = await erasure.progress();
+        assert.equal(replicas.length, 3);
+        isPurged = replicas.every(({ state }) => state === 'purged');
+      }
+      await starting;
+      await assertGone(cluster.dataDir, markers);
+      assert.equal(existsSync(quarantine), false);
+      await cluster.equalDumps();
+      assert.deepEqual(await contents(client), expected);
+      assert.deepEqual(cluster.nodes.flatMap(lossesOf), []);
+    }),
+  );
+
 test(
-  'an absent replica is reported, and purges its log and its quarantined copy when it returns',
-  withEmbeddedCluster({ args: SEGMENTS }, async (cluster) => {
+  'a replica reports events that its peers have purged without an erasure, whether it catches up or repairs',
+  withEmbeddedCluster({ args: NODE_ARGS }, async (cluster, context) => {
     const ann = new Person();
     const client = cluster.client();
+    await versionIsActive(client);
+    const [late] = await cluster.followers();
+    assert.ok(late !== undefined);
+    await late.close();
     await populate(client, [ann]);
-    assert.ok((await cluster.equalDumps()).length > 0);
-    const [absent] = await cluster.followers();
-    assert.ok(absent !== undefined);
-    await absent.close();
-    rmSync(join(replicaOf(cluster, absent.actor), 'marker'));
-    const expected = (await contents(client)).filter((each) => !mentions(each, ann));
-
+    const { purgeLog } = LogPurge.prototype;
+    const fault = context.mock.method(
+      LogPurge.prototype,
+      'purgeLog',
+      function (this: LogPurge, erased: RecordPurge, pacing: PurgePacing) {
+        const counters = CounterSet.union([erased.counters, CounterSet.of([3])]);
+        return purgeLog.call(this, recordPurgeOf({ through: erased.through, counters }), pacing);
+      },
+    );
     const erasure = await client.erase(ann.selector);
-    await until('only the absent replica is left', async () => {
-      const left = (await erasure.progress()).filter(({ state }) => state !== 'purged');
-      return left.length === 1 && left[0]?.actorId === absent.actor && left[0].state === 'unreachable';
-    });
-    await assertStored(cluster.dataDir, ann.markers);
+    const purged = async () => (await erasure.progress()).filter(({ state }) => state === 'purged').length;
+    await until('the running replicas have purged', async () => (await purged()) === 2);
+    fault.mock.restore();
+
     await cluster.start();
     await erasure.purged();
-    await assertGone(cluster.dataDir, ann.markers);
-    assert.equal(existsSync(join(cluster.dataDir, `node-${absent.actor}`, 'damaged-1')), false);
-    assert.equal((await cluster.equalDumps()).length, expected.length);
+    assert.match(lossesOf(late).join(), /\[\[3,\s*3\]\]/);
+    await late.close();
+    const { length } = lossesOf(late);
+    const [first = ''] = readdirSync(join(replicaOf(cluster, late.actor), 'segments')).sort();
+    const database = join(replicaOf(cluster, late.actor), 'segments', first, 'db');
+    for (const name of readdirSync(database).filter((each) => each.endsWith('.ldb')))
+      truncateSync(join(database, name));
+    await cluster.start();
+    await late.dump();
+    await client.produce({ namespace: '/later' });
+    await until('the repaired replica reports the event', () => lossesOf(late).length > length);
   }),
 );
 
@@ -199,10 +243,11 @@ test(
 
 test(
   'neither a repair from a peer nor a replica that is added later brings erased events back',
-  withEmbeddedCluster({ args: SEGMENTS }, async (cluster) => {
+  withEmbeddedCluster({ args: NODE_ARGS }, async (cluster, context) => {
     const ann = new Person();
     const client = cluster.client();
-    await populate(client, [ann]);
+    const markers = await plantEverywhere(cluster, context, [ann, new Person()]);
+    await assertStored(cluster.dataDir, markers);
     const erasure = await client.erase(ann.selector);
     await erasure.purged();
     const expected = await cluster.equalDumps();
@@ -224,7 +269,8 @@ test(
       return replicas.length === 3 && replicas.every(({ state }) => state === 'purged');
     });
     assert.deepEqual(await cluster.equalDumps(), expected);
-    await assertGone(cluster.dataDir, ann.markers);
+    await assertGone(cluster.dataDir, markers);
+    assert.deepEqual(cluster.nodes.flatMap(lossesOf), []);
   }),
 );
 
@@ -245,5 +291,30 @@ test(
     assert.deepEqual(await toArray(copy.scheduled()), []);
     for (const each of [client, copy]) await (await each.erase(bob.selector)).purged();
     await assertGone(cluster.dataDir, [...ann.markers, ...bob.markers]);
+  }),
+);
+
+test(
+  'a consumer group in a restored stream finishes a replay whose parked copies the restore has left out',
+  withEmbeddedCluster(SINGLE, async (cluster) => {
+    const client = cluster.client();
+    const directory = join(cluster.dataDir, '..', 'backup');
+    await versionIsActive(client);
+    await client.append(['/bob', '/ann'].map((namespace) => ({ namespace })));
+    for await (const delivery of client.group('mail', { order: 'all' }).deliveries()) {
+      await delivery.park('broken');
+      if (delivery.event.counter === 2) break;
+    }
+    await client.group('mail').replayParked();
+    await backUp({ client, stream: 'default', directory });
+    await eraseInBackup({ directory, filter: { globs: ['/ann'] } });
+    await restoreInto({ client, backupDirectory: directory, stream: 'copy' });
+    const group = cluster.client({ stream: 'copy' }).group('mail');
+    const [stop, delivered] = [new AbortController(), [] as string[]];
+    const worker = group.run(({ event }) => void delivered.push(event.namespace), { signal: stop.signal });
+    await until('the group has no lag', async () => (await group.info()).lag === 0);
+    stop.abort();
+    await worker;
+    assert.deepEqual(delivered, ['/bob']);
   }),
 );
