@@ -15,7 +15,7 @@ const FIELDS = [
   { name: 'anyOf', label: 'Query', isRare: true },
   { name: 'channel', label: 'Channel', isRare: true },
   { name: 'where', label: 'Field condition', placeholder: 'data.total >= 100' },
-  { name: 'since', label: 'Since', placeholder: '15m or a date' },
+  { name: 'since', label: 'Since', placeholder: '15m or date' },
   { name: 'until', label: 'Until', placeholder: 'Now' },
 ];
 

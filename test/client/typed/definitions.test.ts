@@ -137,6 +137,17 @@ test(
 );
 
 test(
+  'respond() appends defined events as children of an event',
+  withClient(async (client) => {
+    const shop = client.typed(v3);
+    const parent = await shop.produce(v3.event(PAID, { id: '1' }));
+    await shop.respond(parent, [placed('2')]);
+    const [child] = await toArray(shop.read({ glob: PLACED }));
+    assert.deepEqual([child?.parentId, child?.data], [parent.id, { cents: 5, customer: 'ann' }]);
+  }),
+);
+
+test(
   'templates and tag values select events in reads, conditions and aggregates',
   withClient(async (client) => {
     const shop = client.typed(v3);

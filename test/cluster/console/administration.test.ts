@@ -226,6 +226,7 @@ describe('the console on a secured cluster', () => {
     await viewer.link('Events').click();
     await viewer.button('Live tail').click();
     await viewer.lists(['/public/1']);
+    await viewer.button('Filters and namespaces').click();
     await viewer.sees('/public', viewer.card('Namespaces'));
     assert.doesNotMatch(await viewer.text(), /Produce event|private/);
     const [token] = await viewer.page.evaluate<string[]>('Object.values(sessionStorage)');

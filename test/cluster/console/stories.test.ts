@@ -39,6 +39,8 @@ describe('jobs and entities in the console', () => {
     await tab.sees('Next try in', jobs);
     await tab.sees(`mailer-1 ${MARKUP}`, tab.card('Consumers'));
     await tab.sees('/mail/{id}', tab.card('Settings'));
+    const swatch = tab.card('Backlog over time').locator('figcaption > span', { hasText: 'Failing' }).locator('i');
+    assert.match((await swatch.getAttribute('style')) ?? '', /rgb\(239, 68, 68\)/, 'failures are drawn in red');
     await tab.checkAccessibility();
     await tab.button('Retry now').click();
     await tab.sees('SMTP refused login 2', jobs);
