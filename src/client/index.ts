@@ -47,7 +47,14 @@ export type { IdempotentProducer, Retry } from './compat/index.js';
 export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
 export type { DiagnoseOptions } from './diagnostics.js';
-export type { ErasedRanges, EraseOptions, Erasure, ErasureSelector, PurgedOptions, ReplicaPurge } from './erasure.js';
+export {
+  type ErasedRanges,
+  type EraseOptions,
+  Erasure,
+  type ErasureSelector,
+  type PurgedOptions,
+  type ReplicaPurge,
+} from './erasure.js';
 export { ConsumerGroup, type RunOptions } from './groups/consumer-group.js';
 export { Delivery, type RetryOptions } from './groups/delivery.js';
 export type { LoopOptions } from './groups/delivery-loop.js';
