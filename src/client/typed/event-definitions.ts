@@ -140,6 +140,9 @@ export type InputOf<Definitions> =
 /** The state of a kind of aggregate: `type Cart = StateOf<typeof Cart>`. */
 export type StateOf<Definition> = Definition extends AggregateDefinition<string, infer State> ? State : never;
 
+/** Infers a schema, and then resolves to a small type, so that the compiler need not expand the library's members. */
+type BareSchema<Schema> = Schema extends StandardSchema ? StandardSchema : Schema & StandardSchema;
+
 /**
  * Defines the events of each namespace template, using any Standard Schema library, such as Zod, Valibot, ArkType or
  * Effect. A parameter in braces matches one path component. Each value is an {@link EventDefinition} or a bare schema.
@@ -158,7 +161,7 @@ export function defineEvents<const Schemas extends EventSchemas>(schemas: Schema
 export function defineEvents<Schemas>(
   definitions: {
     readonly [Template in keyof Schemas]:
-      | (Schemas[Template] & StandardSchema)
+      | BareSchema<Schemas[Template]>
       | EventDefinition<Template & string, Schemas[Template]>;
   },
 ): EventDefinitions<{ readonly [Template in keyof Schemas]: SchemaOrNone<Schemas[Template]> }, true>;

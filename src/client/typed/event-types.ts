@@ -71,11 +71,15 @@ export type LiteralAt<Schemas extends EventSchemas> = {
 /** The fields of an event besides its namespace and data. */
 export type EventOptions = Omit<EventInput, 'namespace' | 'data'>;
 
-/** The arguments of `event()` after the parameters. The data is optional if the schema accepts undefined. */
-export type DataArguments<Schema extends StandardSchema> =
-  undefined extends SchemaInput<Schema>
+/**
+ * The arguments of `event()` after the parameters. The data is optional if the schema accepts undefined. `infer` keeps
+ * the compiler from comparing the data with every schema before it has inferred the template.
+ */
+export type DataArguments<Given> = [Given] extends [infer Schema extends StandardSchema]
+  ? undefined extends SchemaInput<Schema>
     ? [data?: SchemaInput<Schema>, options?: EventOptions]
-    : [data: SchemaInput<Schema>, options?: EventOptions];
+    : [data: SchemaInput<Schema>, options?: EventOptions]
+  : never;
 
 /**
  * Resolves to the glob if it matches a defined event, and otherwise to an error message that the compiler shows.
