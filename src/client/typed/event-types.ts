@@ -56,8 +56,8 @@ declare const createdFrom: unique symbol;
  * template, because the compiler would compare each pair of those members in an array literal.
  */
 export interface CreatedEvent<Templates extends string = string> extends EventInput {
-  /** Exists only at compile time. */
-  readonly [createdFrom]: Templates;
+  /** The brand exists only at compile time. */
+  readonly namespace: string & { readonly [createdFrom]: Templates };
 }
 
 /** The events that may be appended. */
