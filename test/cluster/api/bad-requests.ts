@@ -235,7 +235,7 @@ function badGroups(): BadRequest[] {
     name: `a consumer group: ${name}`,
     method: 'GroupService/CreateGroup',
     bytes: encode(proto.CreateGroupRequest, {
-      ...{ stream: '', name: 'billing', settings: undefined, start: undefined },
+      ...{ stream: '', name: 'billing', settings: undefined, start: undefined, growFilter: false, derivedOrderBy: [] },
       ...request,
     }),
     says,

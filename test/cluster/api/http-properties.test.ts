@@ -201,6 +201,7 @@ test(
       const path = route.path
         .replace('scheduled/{id}', 'scheduled/4.1')
         .replace('{id}', '1.1')
+        .replace('jobs/park', 'jobs/park?id=1.1')
         .replace(/webhooks\/\{name\}/, 'webhooks/hook')
         .replace(/\{\w+\}/g, 'one');
       const body = route.operation.body && JSON.stringify(sent ?? {});
@@ -228,6 +229,7 @@ test(
     await call(named('acknowledge'), { park: [{ deliveryId, reason: 'a test' }] });
     await call(named('seekProjection'), { startAfter: '1.1', filter: { globs: ['/a'] } });
     await call(named('SkipProjectionEvent'), { eventId: '3.1' });
+    await call(named('Erase'), { ids: ['3.1'] });
     // Tokens require a cluster key and are covered by tokens.test.ts.
     left.delete(named('CreateToken'));
     for (const route of left) if (route.method === 'GET') await call(route);
