@@ -1267,6 +1267,7 @@ exports:
   flotilla/client type ClientOptions: $ClientOptions
   flotilla/client type CommandOptions: $CommandOptions
   flotilla/client type ConsumerGroup: $ConsumerGroup
+  flotilla/client type CreatedEvent: $CreatedEvent
   flotilla/client type Decide:
     (): { arg0: generic, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] }
   flotilla/client type Delivery: $Delivery
@@ -1461,6 +1462,7 @@ exports:
   flotilla/client value ConsumerGroup: {}
   flotilla/client value DEFAULT_PORT: "3000"
   flotilla/client value Delivery: {}
+  flotilla/client value Erasure: {}
   flotilla/client value Event: {}
   flotilla/client value EventDefinitions: {}
   flotilla/client value EventIterator: {}
@@ -2051,6 +2053,7 @@ types:
   $CheckpointCommit:
     checkpoint: string
     expected: string
+    isStart?: boolean
   $CheckpointStore:
     compareAndSet: { (): { arg0: generic, arg1: string, arg2: string, returns: [ boolean, { Promise<0>: boolean } ] } }
     load: { (): { returns: [ "null", string, undefined, { Promise<0>: [ "null", string, undefined ] } ] } }
@@ -2183,7 +2186,7 @@ types:
     connectTimeoutMs?: number
     followLeader?: boolean
     maxEventBytes?: number
-    onRetry?: { (): { arg0: $Retry$1, returns: void } }
+    onRetry?: { (): { arg0: $Retry_2, returns: void } }
     onUnknown?: [ '"fail"', '"retry"' ]
     stream?: string
     timeoutMs?: number
@@ -2247,6 +2250,16 @@ types:
   $CreatedApiKey:
     apiKey: $ApiKey
     secret: string
+  $CreatedEvent:
+    contentType?: string
+    data?: [ Uint8Array, "null", number, object, string, boolean ]
+    delayMs?: number
+    deliverAt?: [ Date, number, string ]
+    metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
+    namespace: string
+    parentId?: string
+    tags?: { Array<0>: string }
+    type?: string
   $CreatedGroup:
     acknowledged: number
     backlog?: number
@@ -2480,8 +2493,8 @@ types:
           }
       }
     decode: { (): { arg0: $Event, returns: generic } }
-    encode: { (): { arg0: { Array<0>: generic }, returns: { Array<0>: $EventInput } } }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: generic } }
+    encode: { (): { arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }, returns: { Array<0>: $EventInput } } }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic } } }
     glob: { (): { arg0: generic, arg1?: {}, returns: generic } }
     globs: { Array<0>: string }
     isStrict: generic
@@ -4141,12 +4154,12 @@ types:
   $Retry:
     cause: $FlotillaError
     events: number
-  $Retry$1:
-    cause: internal
-    events: number
   $RetryOptions:
     afterMs?: number
     signal?: AbortSignal
+  $Retry_2:
+    cause: internal
+    events: number
   $Revocation:
     uncheckedStreams: { Array<0>: string }
     webhooks: { Array<0>: $AccountWebhook }
@@ -4362,6 +4375,9 @@ types:
     found: [ $AggregateSnapshot, undefined ]
     generation?: number
     maySave: boolean
+  $SnapshotUsage:
+    bytes: number
+    maxBytes: number
   $StandardSchema:
     ~standard:
       {
@@ -4432,6 +4448,7 @@ types:
     nextCounter: number
     replicas: { Array<0>: $Replica }
     settings: $StreamSettings
+    snapshots?: { bytes: number, maxBytes: [ "null", number ] }
     storedBytes: number
   $StreamInfo_2:
     beginIndex: number
@@ -4444,6 +4461,7 @@ types:
     nextCounter: number
     replicas: { Array<0>: $Replica_2 }
     settings: $StreamSettings_2
+    snapshots: [ $SnapshotUsage, undefined ]
     storedBytes: number
     validation: [ $Validation, undefined ]
   $StreamLoss:
@@ -4629,18 +4647,32 @@ types:
             {
                 arg0: { (of): $AggregateDefinition, <0>: generic, <1>: generic },
                 arg1: {},
-                returns: { (of): $Aggregate, <0>: generic, <1>: { (of): $TypedEvent, <0>: string, <1>: unknown }, <2>: generic }
+                returns:
+                  {
+                    (of): $Aggregate,
+                    <0>: generic,
+                    <1>: { (of): $TypedEvent, <0>: string, <1>: unknown },
+                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic } ]
+                  }
               },
             {
                 arg0: generic,
                 arg1: generic,
                 arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
                 arg3?: { (of): $AggregateOptions, <0>: generic },
-                returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic }
+                returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }
               }
           ]
       }
-    append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    append:
+      {
+        ():
+          {
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg1?: $AppendOptions,
+            returns: { Promise<0>: $Receipt }
+          }
+      }
     balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
     cancelScheduled: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     change:
@@ -4648,7 +4680,18 @@ types:
         ():
           {
             arg0: generic,
-            arg1: { (): { arg0: { "[key]": generic }, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] } },
+            arg1:
+              {
+                ():
+                  {
+                    arg0: { "[key]": generic },
+                    returns:
+                      [
+                        { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+                        { Promise<0>: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] } }
+                      ]
+                  }
+              },
             arg2?: $CommandOptions,
             returns:
               {
@@ -4727,7 +4770,7 @@ types:
           }
       }
     erasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $Erasure } } }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: generic } }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic } } }
     exportErasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $ErasedRanges } } }
     findReceipt: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ $Receipt, undefined ] } } }
     forStream: { (): { arg0: string, returns: $TypedClient } }
@@ -4762,13 +4805,24 @@ types:
                 types?: { Array<0>: string },
                 where?: [ string, { Array<0>: string } ]
               },
-            returns: { (of): $ConsumerGroup, <0>: generic, <1>: generic }
+            returns: { (of): $ConsumerGroup, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }
           }
       }
     groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
-    openProducer: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: { (of): $TypedProducer, <0>: generic } } } }
-    produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    openProducer:
+      {
+        ():
+          {
+            arg0: string,
+            arg1?: $CallOptions,
+            returns: { Promise<0>: { (of): $TypedProducer, <0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] } }
+          }
+      }
+    produce:
+      {
+        (): { arg0: [ generic, { (of): $CreatedEvent, <0>: generic } ], arg1?: $CallOptions, returns: { Promise<0>: $Receipt } }
+      }
     projection:
       {
         ():
@@ -4792,7 +4846,15 @@ types:
           }
       }
     projections: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ProjectionInfo } } } }
-    publish: { (): { arg0: { Array<0>: generic }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
+    publish:
+      {
+        ():
+          {
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg1?: $CallOptions,
+            returns: { Promise<0>: number }
+          }
+      }
     read:
       {
         ():
@@ -4876,7 +4938,16 @@ types:
     readCatalogue: { (): { arg0?: $CallOptions, returns: { Promise<0>: $CatalogueCopy } } }
     readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } }
     removeMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
-    respond: { (): { arg0: { id: string }, arg1: { Array<0>: generic }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    respond:
+      {
+        ():
+          {
+            arg0: { id: string },
+            arg1: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg2?: $AppendOptions,
+            returns: { Promise<0>: $Receipt }
+          }
+      }
     restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
     scheduled:
       {

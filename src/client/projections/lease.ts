@@ -101,8 +101,8 @@ export class Lease {
 
   private async keepCommitting(): Promise<void> {
     while (this.isBehind) {
-      const start = this.status.details !== undefined && !this.hasStarted && { isStart: true };
-      await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '', ...start } });
+      const isStart = this.status.details !== undefined && !this.hasStarted;
+      await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '', isStart } });
     }
     this.committing = undefined;
   }

@@ -9,7 +9,12 @@ export interface AcquireProjectionRequest
   readonly joinedGeneration?: number | undefined;
 }
 
-export interface UpdateProjectionRequest extends Omit<proto.UpdateProjectionRequest, 'failure' | 'batch'> {
+export interface CheckpointCommit extends Omit<proto.CheckpointCommit, 'isStart'> {
+  readonly isStart?: boolean | undefined;
+}
+
+export interface UpdateProjectionRequest extends Omit<proto.UpdateProjectionRequest, 'commit' | 'failure' | 'batch'> {
+  readonly commit: CheckpointCommit | undefined;
   readonly failure?: proto.FailureReport | undefined;
   readonly batch?: proto.RunningBatch | undefined;
 }

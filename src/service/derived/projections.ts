@@ -14,6 +14,7 @@ import { missedEventOf } from './projection-growth.js';
 import { isTracking, type LeaseOptions, Leases } from './projection-leases.js';
 import type {
   AcquireProjectionRequest,
+  CheckpointCommit,
   ResetProjectionRequest,
   UpdateProjectionRequest,
 } from './projection-requests.js';
@@ -137,7 +138,7 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   return statusFor(context, find(), instance);
 }
 
-async function commit(stream: Stream, projection: Projection, request: proto.CheckpointCommit): Promise<void> {
+async function commit(stream: Stream, projection: Projection, request: CheckpointCommit): Promise<void> {
   const { name, epoch } = projection;
   const { expected } = request;
   const checkpoint = existingId(stream, request.checkpoint, 'commit.checkpoint');

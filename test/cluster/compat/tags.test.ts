@@ -82,7 +82,7 @@ function callsOf(client: FlotillaClient): Record<string, () => Promise<unknown>>
     group: () => client.group('tagged', { tags }).create(),
     'group change': () => client.group('plain').set({ tags }),
     projection: () => client.projection('tagged', { tags }).rebuild(),
-    webhook: () => client.webhook('tagged').create({ url: 'http://127.0.0.1:1/', tags: ['none'] }),
+    webhook: () => client.webhook('hook').create({ url: 'http://127.0.0.1:1/', tags: ['none'] }),
   };
 }
 

@@ -96,7 +96,7 @@ export interface FailureReport {
 export interface CheckpointCommit {
   expected: string;
   checkpoint: string;
-  isStart?: boolean | undefined;
+  isStart: boolean;
 }
 
 export interface UpdateProjectionResponse {
@@ -1155,7 +1155,7 @@ export const FailureReport: MessageFns<FailureReport> = {
 };
 
 function createBaseCheckpointCommit(): CheckpointCommit {
-  return { expected: "", checkpoint: "", isStart: undefined };
+  return { expected: "", checkpoint: "", isStart: false };
 }
 
 export const CheckpointCommit: MessageFns<CheckpointCommit> = {
@@ -1166,7 +1166,7 @@ export const CheckpointCommit: MessageFns<CheckpointCommit> = {
     if (message.checkpoint !== "") {
       writer.uint32(18).string(message.checkpoint);
     }
-    if (message.isStart !== undefined) {
+    if (message.isStart !== false) {
       writer.uint32(24).bool(message.isStart);
     }
     return writer;
