@@ -48,8 +48,8 @@ try {
     deviceScaleFactor: all ? 1 : 1.5,
   });
   await capture(tab, 'login');
-  const traffic = runShop(connect, incident, stop.signal);
   await tab.logIn('ada', PASSWORD);
+  const traffic = runShop(connect, incident, stop.signal);
   await sleep(HISTORY_MS);
   await tab.go('#/');
   await tab.sees('All checks pass');
