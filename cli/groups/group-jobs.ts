@@ -18,7 +18,8 @@ export function jobsCommand(family: Family = 'group'): Command {
 
 function listCommand(family: Family): Command {
   const help = `An event is running, retrying after a failure, or declined because no connected
-consumer knows it. Failures are listed first.
+consumer knows it. Failures are listed first. Unless an event is running, ATTEMPT is
+the number of its next attempt.
 
 Example:
   $ flotilla ${family} jobs list billing`;
@@ -38,7 +39,8 @@ Example:
 const TITLES = ['EVENT', 'STATE', 'ATTEMPT', 'NEXT TRY', 'CONSUMER', 'NAMESPACE', 'LAST ERROR'];
 
 function rowOf({ id, state, attempt, nextTryAt, consumer, namespace, lastError }: GroupJob): string[] {
-  const cells = [id, state, String(attempt), nextTryAt?.toISOString(), consumer, namespace, lastError];
+  const attemptText = state === 'running' ? String(attempt) : `${attempt} (next)`;
+  const cells = [id, state, attemptText, nextTryAt?.toISOString(), consumer, namespace, lastError];
   return cells.map((cell) => oneLine(cell || '-'));
 }
 

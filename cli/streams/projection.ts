@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { pageOf } from '../../src/base/index.js';
+import { LIMITS, pageOf } from '../../src/base/index.js';
 import type { Projection, ProjectionInfo } from '../../src/client/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../src/event/index.js';
 import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
@@ -41,7 +41,7 @@ function listCommand(): Command {
       each.name,
       stateText(each),
       String(each.lag),
-      each.instance ?? '-',
+      instanceText(each),
       each.failure?.message?.slice(0, LISTED_ERROR_LENGTH) ?? '',
     ]);
     await printResult(tableOf([['PROJECTION', 'STATE', 'LAG', 'INSTANCE', 'LAST ERROR'], ...rows]));
@@ -53,6 +53,19 @@ const LISTED_ERROR_LENGTH = 80;
 function stateText({ state, rebuild }: ProjectionInfo): string {
   if (state !== 'rebuilding' || rebuild === undefined) return state;
   return `${state} (${Math.floor((100 * rebuild.done) / Math.max(1, rebuild.total))}%)`;
+}
+
+function seconds(ms: number): string {
+  return `${Math.floor(ms / 1000)}s`;
+}
+
+/** Instances release the lease between retries, so the time of the last attempt is the only sign that one is alive. */
+function instanceText({ instance, state, failure }: ProjectionInfo): string {
+  if (instance !== undefined || state !== 'failing' || failure === undefined) return instance ?? '-';
+  if (failure.attempts === 0) return 'none (no attempt under this leader)';
+  const ms = Math.max(0, Date.now() - failure.last.getTime());
+  const why = ms > 3 * LIMITS.projectionRetryMsMax ? 'is retrying' : 'between retries';
+  return `none ${why} (last attempt ${seconds(ms)} ago)`;
 }
 
 function showCommand(): Command {
@@ -67,7 +80,6 @@ function showCommand(): Command {
 
 function rowsOf(info: ProjectionInfo): string[][] {
   const { name, failure, rebuild, batch, skipped, stalledMs } = info;
-  const seconds = (ms: number): string => `${Math.floor(ms / 1000)}s`;
   const facts = {
     projection: name,
     state: info.state,
@@ -75,8 +87,8 @@ function rowsOf(info: ProjectionInfo): string[][] {
     checkpoint: info.checkpoint ?? '-',
     lag: String(info.lag),
     'no progress for': stalledMs >= 1000 && seconds(stalledMs),
-    instance: info.instance ?? '-',
-    rebuild: rebuild && `${rebuild.done} of ${rebuild.total} events`,
+    instance: instanceText(info),
+    'build progress': rebuild && `${rebuild.done} of ${rebuild.total} events`,
     batch: batch && `${batch.events} from event ${batch.firstId}, running for ${seconds(batch.runningMs)}`,
     'failing since': failure?.since.toISOString(),
     'failing event': failure?.eventId,

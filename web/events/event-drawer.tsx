@@ -58,13 +58,16 @@ function CurrentDelivery({ stream, id, deliverAt }: { stream: string; id: string
 }
 
 function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNode {
+  // A parked copy's own namespace does not show whether the original began with a slash.
+  const original = event.namespace.startsWith('/$parked/') ? event.metadata?.['parked-namespace'] : undefined;
+  const namespace = original ?? event.namespace;
   const actions = (
     <>
-      {event.namespace !== '' && (
+      {namespace !== '' && (
         <Button
           label="Entity timeline"
           icon="clock"
-          onClick={() => navigate(timelineHref(stream, entityOf(event.namespace)))}
+          onClick={() => navigate(timelineHref(stream, entityOf(namespace)))}
         />
       )}
       <CopyButton label="Copy link" text={() => location.href} />

@@ -67,7 +67,7 @@ export function GroupPage({ path }: { path: Named }): VNode {
         {({ group, history }) => (
           <>
             <ProgressStats progress={group} />
-            <JobsCard path={path} />
+            <JobsCard path={path} order={group.settings.order} />
             <div class="columns wide-left">
               <Card title="Backlog over time">
                 <Chart

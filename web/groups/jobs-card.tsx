@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
-import type { Job, Named } from '../api/types.js';
+import type { Job, Named, Webhook } from '../api/types.js';
 import { EventLink } from '../events/event-table.js';
 import { Namespace } from '../events/namespace.js';
 import { POLL_MS, useQuery } from '../state/query.js';
@@ -32,7 +32,11 @@ const COLUMNS: readonly Column<Job>[] = [
       </>
     ),
   },
-  { title: 'Attempt', class: 'number', cell: ({ attempt }) => attempt },
+  {
+    title: 'Attempt',
+    class: 'number',
+    cell: ({ state, attempt }) => (state === 'running' ? attempt : `${attempt} (next)`),
+  },
   { title: 'Last error', class: 'fill', cell: ({ lastError }) => <span class="error-text">{lastError}</span> },
 ];
 
@@ -43,8 +47,19 @@ function detailOf({ state, consumer, nextTry }: Job): string {
   return leftMs > 0 ? `Next try in ${formatDuration(leftMs)}` : 'Waiting for a consumer';
 }
 
+function subtitleOf(jobs: readonly Job[], order: Webhook['order'], mayRetry: boolean): string {
+  const waiting = order === 'all' ? 'All later events' : 'Later events with the same ordering key';
+  const isBlocking = order !== 'none' && jobs.some(({ state }) => state !== 'running');
+  const sentences = [
+    jobs.length > SHOWN && `The first ${SHOWN}, failures first.`,
+    isBlocking && `${waiting} wait behind a failing one, and count in the backlog.`,
+    mayRetry && 'Retry now uses up an attempt.',
+  ];
+  return sentences.filter(Boolean).join(' ');
+}
+
 /** The running and failing events of a consumer group or webhook. */
-export function JobsCard({ path }: { path: Named }): VNode {
+export function JobsCard({ path, order }: { path: Named; order: Webhook['order'] }): VNode {
   const mayManage = useRights().group('manage', path.stream, path.name);
   const params = { path, query: { limit: SHOWN + 1 } };
   const query = useQuery([path], async (signal) => (await dataOf(api.GET(JOBS, { params, signal }))).jobs, POLL_MS);
@@ -63,12 +78,12 @@ export function JobsCard({ path }: { path: Named }): VNode {
     ),
   };
   const jobs = query.data ?? [];
-  const hasBackoff = jobs.some(({ nextTry }) => nextTry !== undefined);
+  const mayRetry = mayManage && jobs.some(({ nextTry }) => nextTry !== undefined);
   return (
     <Card
       title="Running and retrying events"
-      subtitle={jobs.length > SHOWN ? `The first ${SHOWN}, failures first` : undefined}
-      actions={mayManage && hasBackoff && <ActionButton label="Retry all now" icon="replay" run={() => retry()} />}
+      subtitle={subtitleOf(jobs, order, mayRetry)}
+      actions={mayRetry && <ActionButton label="Retry all now" icon="replay" run={() => retry()} />}
     >
       <Loaded query={query}>
         {(rows) => (
@@ -91,7 +106,10 @@ function ParkButton({ path, id }: { path: Named; id: string }): VNode {
   };
   return (
     <FormButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>
-      <p>{path.name} skips this event and continues with the later ones. You can replay it from the parked events.</p>
+      <p>
+        {path.name} stops retrying this event and continues with the later ones. You can replay it from the parked
+        events.
+      </p>
     </FormButton>
   );
 }

@@ -34,7 +34,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'Attempts', class: 'number', cell: ({ attempts }) => attempts },
   { title: 'Parked', class: 'muted', cell: ({ parked }) => <Time value={parked} /> },
   // The parked copy keeps the data after retention has deleted the original event.
-  { title: 'Copy', cell: ({ copyId }) => <EventLink id={copyId} /> },
+  { title: 'Parked copy', cell: ({ copyId }) => <EventLink id={copyId} /> },
 ];
 
 export function ParkedCard({ path, count }: { path: Named; count: number }): VNode {
@@ -73,7 +73,7 @@ export function ParkedCard({ path, count }: { path: Named; count: number }): VNo
               rowKey={({ copyId }) => copyId}
               empty={
                 <Empty title={after ? 'No more parked events' : 'No parked events'}>
-                  An event is parked when all its attempts have failed.
+                  An event is parked when all its attempts have failed, or when an operator or a worker parks it.
                 </Empty>
               }
             />

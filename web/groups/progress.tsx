@@ -46,6 +46,10 @@ export function FailingStatus({ count }: { count: number }): VNode {
   return <Status tone="bad" label={`${formatCount(count)} failing`} />;
 }
 
+export function ParkedStatus({ count }: { count: number }): VNode {
+  return <Status tone="warning" label={`${formatCount(count)} parked`} />;
+}
+
 export function orderOf({ order, orderBy }: Pick<Webhook, 'order' | 'orderBy'>): string {
   const keys = orderBy?.map(({ namespace, tag }) => [tag && `tag ${tag}`, namespace].filter(Boolean).join(' in '));
   return keys === undefined ? order : `by ${keys.join(', ')}`;
@@ -55,6 +59,7 @@ export function GroupStatus({ group }: { group: Group }): VNode {
   if (group.paused) return <Status tone="warning" label="Paused" />;
   if (group.failing > 0) return <FailingStatus count={group.failing} />;
   if (group.declined > 0) return <Status tone="warning" label={`${formatCount(group.declined)} declined`} />;
+  if (group.parked > 0) return <ParkedStatus count={group.parked} />;
   return group.members.length > 0 ? (
     <Status tone="good" label="Active" />
   ) : (

@@ -1,7 +1,9 @@
 import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import type { Finding } from '../api/types.js';
 import { type Query, refresh, useQuery } from '../state/query.js';
+import { href } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { Snippet } from '../ui/copy.js';
 import { Empty, Loaded } from '../ui/feedback.js';
@@ -64,7 +66,22 @@ export function FindingsCard({ query }: { query: Query<readonly Finding[]> }): V
   );
 }
 
-function Item({ finding: { check, severity, node, stream, evidence, command } }: { finding: Finding }): VNode {
+/** Links to the projection, consumer group or webhook whose name begins the evidence, if the user may see it. */
+function SubjectLink({ finding: { stream, evidence } }: { finding: Finding }): VNode | null {
+  const rights = useRights();
+  const [, noun = '', name] = /^([a-z ]+) "([^"]+)"/.exec(evidence) ?? [];
+  if (stream === undefined || name === undefined) return null;
+  const sections: Readonly<Record<string, string | false>> = {
+    projection: rights.some('read', stream) && 'projections',
+    'consumer group': rights.group('read', stream, name) && 'groups',
+    webhook: rights.all('manage', stream) && 'webhooks',
+  };
+  const section = sections[noun];
+  return section ? <a href={href(['streams', stream, section, name])}>Open {noun}</a> : null;
+}
+
+function Item({ finding }: { finding: Finding }): VNode {
+  const { check, severity, node, stream, evidence, command } = finding;
   return (
     <li>
       <div>
@@ -72,6 +89,7 @@ function Item({ finding: { check, severity, node, stream, evidence, command } }:
           {severity === 'failure' ? <Status tone="bad" label="Failure" /> : <Status tone="warning" label="Warning" />}
           <strong>{check}</strong>
           <span class="muted">{[node && `node ${node}`, stream && `stream ${stream}`].filter(Boolean).join(', ')}</span>
+          <SubjectLink finding={finding} />
         </p>
         <p>{evidence}</p>
       </div>

@@ -45,8 +45,14 @@ export function ProjectionActions({ path }: { path: Named }): VNode {
   );
 }
 
+interface SkipProps {
+  readonly path: Named;
+  readonly eventId: string;
+  readonly namespace: string | undefined;
+}
+
 /** Give this component the event id as its `key`, so that an open dialog never confirms skipping a different event. */
-export function SkipButton({ path, eventId }: { path: Named; eventId: string }): VNode {
+export function SkipButton({ path, eventId, namespace }: SkipProps): VNode {
   const skip = async (): Promise<string> => {
     await api.POST(`${PROJECTION}/skip`, { params: { path }, body: { eventId } });
     return `Skipped event ${shortId(eventId)}`;
@@ -54,7 +60,14 @@ export function SkipButton({ path, eventId }: { path: Named; eventId: string }):
   return (
     <FormButton label="Skip event" title={`Skip event ${shortId(eventId)}`} variant="danger" run={skip}>
       <p>
-        {path.name} leaves out this event and continues with the next one. The read model will lack it until a rebuild.
+        {path.name} leaves out this event
+        {namespace && (
+          <>
+            {' '}
+            in <code>{namespace}</code>
+          </>
+        )}{' '}
+        and continues with the next one. The read model will lack it until a rebuild.
       </p>
     </FormButton>
   );

@@ -3,6 +3,7 @@ import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import type { Named, Projection } from '../api/types.js';
 import { EventLink } from '../events/event-table.js';
+import { Namespace } from '../events/namespace.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { FilterSummary } from '../streams/filter.js';
 import { Chart, withPoint } from '../ui/chart.js';
@@ -10,7 +11,7 @@ import { Banner, Loaded } from '../ui/feedback.js';
 import { formatCompact, formatCount, formatDuration, NO_VALUE, plural, shortId } from '../ui/format.js';
 import { Card, Facts, Page, Stat, Time } from '../ui/layout.js';
 import { PROJECTION, ProjectionActions, SkipButton } from './projection-actions.js';
-import { isSlow, ProjectionStatus, percentOf } from './projection-status.js';
+import { isRetryOverdue, isSlow, ProjectionStatus, percentOf, sinceAttemptMs } from './projection-status.js';
 
 interface Point {
   readonly atMs: number;
@@ -72,6 +73,13 @@ function Advice({ projection }: { projection: Projection }): VNode | null {
         seek to keep its data. Then restart its instances.
       </Banner>
     );
+  if (isRetryOverdue(projection))
+    return (
+      <Banner tone="bad">
+        <strong>No instance is retrying.</strong> A running instance retries at least every 10 seconds, unless it waits
+        for a newer version that knows the event. Start an instance.
+      </Banner>
+    );
   if (batch !== undefined && isSlow(projection))
     return (
       <Banner tone="warning">
@@ -96,13 +104,25 @@ interface FailureProps {
   readonly maySkip: boolean;
 }
 
+/** Undefined while loading, and if the event cannot be read. */
+function useNamespaceOf(stream: string, id: string | undefined): string | undefined {
+  return useQuery([stream, id], async (signal) => {
+    if (!id) return undefined;
+    const params = { path: { stream, id } };
+    return (await dataOf(api.GET('/v1/streams/{stream}/events/{id}', { params, signal }))).namespace;
+  }).data;
+}
+
 function FailureCard({ path, failure: { eventId, message, since, last, attempts }, maySkip }: FailureProps): VNode {
+  const namespace = useNamespaceOf(path.stream, eventId);
+  const skip = maySkip && eventId && <SkipButton key={eventId} path={path} eventId={eventId} namespace={namespace} />;
   return (
-    <Card title="Failure" actions={maySkip && eventId && <SkipButton key={eventId} path={path} eventId={eventId} />}>
+    <Card title="Failure" actions={skip}>
       <Facts
         facts={{
           Error: message ? <span class="error-text">{message}</span> : 'Unknown until the next attempt',
           Event: eventId ? <EventLink id={eventId} /> : 'Not known yet. Retries narrow a failing batch to one event',
+          Namespace: namespace ? <Namespace name={namespace} /> : undefined,
           Since: <Time value={since} />,
           Attempts:
             attempts > 0 ? (
@@ -120,11 +140,15 @@ function Stats({ projection: { lag, checkpoint, stalledMs, rebuild } }: { projec
   return (
     <div class="stats">
       <Stat label="Lag" value={formatCount(lag)} note="events, matching or not" />
-      <Stat label="Checkpoint" value={checkpoint ? shortId(checkpoint) : NO_VALUE} note="handled up to this event" />
+      <Stat
+        label="Checkpoint"
+        value={checkpoint ? <EventLink id={checkpoint} /> : NO_VALUE}
+        note="handled up to this event id"
+      />
       <Stat label="Waiting" value={stalledMs < 1000 ? NO_VALUE : formatDuration(stalledMs)} note="without progress" />
       {rebuild && (
         <Stat
-          label="Rebuild"
+          label="Build progress"
           value={`${percentOf(rebuild)}%`}
           note={`${formatCount(rebuild.done)} of ${plural(rebuild.total, 'event')}`}
         />
@@ -133,13 +157,21 @@ function Stats({ projection: { lag, checkpoint, stalledMs, rebuild } }: { projec
   );
 }
 
-function Details({ projection: { instance, batch, filter, skipped } }: { projection: Projection }): VNode {
+function noInstanceText(projection: Projection): string {
+  if (projection.state !== 'failing') return 'None';
+  const ms = sinceAttemptMs(projection);
+  if (ms === undefined) return "None. No attempt since the stream's leader changed";
+  return `${isRetryOverdue(projection) ? 'None' : 'None between retries'}. Last attempt ${formatDuration(ms)} ago`;
+}
+
+function Details({ projection }: { projection: Projection }): VNode {
+  const { instance, batch, filter, skipped } = projection;
   const skippedLinks = skipped.map((id) => <EventLink key={id} id={id} />);
   return (
     <Card title="Details">
       <Facts
         facts={{
-          'Active instance': instance ? <code>{instance}</code> : 'None',
+          'Active instance': instance ? <code>{instance}</code> : noInstanceText(projection),
           'Running batch': batch && (
             <>
               {plural(batch.events, 'event')} from <EventLink id={batch.firstId} />, for{' '}

@@ -28,7 +28,11 @@ export function ProjectionsPage({ stream }: { stream: string }): VNode {
     },
     { title: 'State', cell: (projection) => <ProjectionStatus projection={projection} /> },
     { title: 'Lag', class: 'number', cell: ({ lag }) => formatCount(lag) },
-    { title: 'Rebuild', class: 'number', cell: ({ rebuild }) => (rebuild ? `${percentOf(rebuild)}%` : NO_VALUE) },
+    {
+      title: 'Build progress',
+      class: 'number',
+      cell: ({ rebuild }) => (rebuild ? `${percentOf(rebuild)}%` : NO_VALUE),
+    },
     { title: 'Last error', class: 'fill', cell: ({ failure }) => <LastError message={failure?.message} /> },
   ];
   const empty = (

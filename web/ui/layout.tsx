@@ -45,7 +45,7 @@ export function Card({ title, subtitle, actions, children }: SectionProps): VNod
   );
 }
 
-export function Stat({ label, value, note }: { label: string; value: string; note?: string }): VNode {
+export function Stat({ label, value, note }: { label: string; value: ComponentChildren; note?: string }): VNode {
   return (
     <dl class="stat">
       <dt>{label}</dt>

@@ -43,7 +43,7 @@ export function WebhookPage({ path }: { path: Named }): VNode {
               </Banner>
             )}
             <ProgressStats progress={webhook} />
-            {webhook.failing > 0 && <JobsCard path={path} />}
+            {webhook.failing > 0 && <JobsCard path={path} order={webhook.order} />}
             <AttemptsCard path={path} />
             {webhook.parked > 0 && <ParkedCard path={path} count={webhook.parked} />}
             <WebhookSettings path={path} webhook={webhook} />

@@ -32,16 +32,37 @@ describe('projections in the console', () => {
     await tab.sees(`no such customer ${MARKUP}`, tab.row('totals'));
     await tab.checkAccessibility();
 
-    await tab.link('totals').click();
+    await tab.link('Overview').click();
+    await tab.link('Open projection', tab.card('Diagnostics')).click();
+    await tab.sees('None between retries. Last attempt', tab.card('Details'));
+    await tab.sees(/Namespace\s+\/orders\/2/, tab.card('Failure'));
     await tab.sees(`no such customer ${MARKUP}`, tab.card('Failure'));
     await tab.link('6.1', tab.card('Failure')).click();
     await tab.sees('the bad order', tab.dialog);
     await tab.button('Close').click();
     await tab.checkAccessibility();
-    await tab.submit('Skip event');
+    await tab.button('Skip event').click();
+    await tab.sees('this event in /orders/2 and', tab.dialog);
+    await tab.submit(undefined);
     await tab.sees(/Running.*Lag\s+0\s/s);
     await tab.sees(/Skipped events\s+6\.1/, tab.card('Details'));
     assert.deepEqual([...rows], [1, 2, 3, 4, 5, 7, 8, 9, 10]);
+  });
+
+  it('reports when no instance retries a failing projection', async () => {
+    const client = await newStream('abandoned');
+    await fill(client, '/a', 1);
+    const projection = client.projection('totals');
+    const failure = new Error('no database');
+    const fail = (): never => {
+      throw failure;
+    };
+    await assert.rejects(projection.run(fail, { onError: fail }), failure);
+    await using tab = await open('#/streams/abandoned/projections/totals');
+    await tab.page.clock.setFixedTime(Date.now() + 60_000);
+    await tab.sees(/Failing, not retrying.*No instance is retrying.*None\. Last attempt [\d.]+ min ago/s);
+    await tab.submit('Skip event');
+    await tab.sees('Waiting for an instance');
   });
 
   it('shows the progress of a rebuild, and can reposition and delete a projection', async (context) => {
@@ -59,7 +80,7 @@ describe('projections in the console', () => {
     await projection.waitFor();
     await using tab = await open('#/streams/rebuilt/projections/search');
     await tab.submit('Rebuild');
-    await tab.sees(/Rebuilding.*75%\s+3 of 4 events.*1 event from 4\.1/s);
+    await tab.sees(/Catching up.*75%\s+3 of 4 events.*1 event from 4\.1/s);
     await tab.checkAccessibility();
     proceed.abort();
     await tab.sees(/Running.*Lag\s+0\s/s);

@@ -36,7 +36,8 @@ describe('jobs and entities in the console', () => {
     await tab.link('mailer').click();
     const jobs = tab.card('Running and retrying events');
     await tab.sees(`SMTP refused login 1 ${MARKUP}`, jobs);
-    await tab.sees('Next try in', jobs);
+    await tab.sees(/Next try in.*2 \(next\)/s, jobs);
+    await tab.sees(/same ordering key wait behind.*uses up an attempt/, jobs);
     await tab.sees(`mailer-1 ${MARKUP}`, tab.card('Consumers'));
     await tab.sees('/mail/{id}', tab.card('Settings'));
     const swatch = tab.card('Backlog over time').locator('figcaption > span', { hasText: 'Failing' }).locator('i');
@@ -47,7 +48,14 @@ describe('jobs and entities in the console', () => {
     await tab.submit('Park');
     await tab.sees('parked by an operator', tab.card('Parked events'));
     await tab.sees(/Backlog\s+0\s.*Acknowledged\s+1\s/s);
-    await tab.sees('Active');
+    await tab.sees('1 parked', tab.page.locator('.page-header'));
+    await tab.page.locator('td[data-label="Parked copy"] a').click();
+    await tab.button('Entity timeline').click();
+    await tab.sees(/requested.*archived/s, tab.card('/mail/1'));
+    await tab.link('Overview').click();
+    await tab.link('Open consumer group', tab.card('Diagnostics')).click();
+    await tab.submit('Replay all');
+    await tab.sees('1 failing', tab.page.locator('.page-header'));
     stop.abort();
     await worker;
   });

@@ -56,7 +56,10 @@ test('a failing job shows its attempt, error and next try, and can be retried or
     /by \/mail\/\{id\}.*state +1 failing.*mailer-1 \(.*group jobs list mail/s,
   );
   assert.match(await cli('group', 'list'), /1 failing/);
-  assert.match(await cli('group', 'jobs', 'list', 'mail'), /retrying +2 .*SMTP refused the login/);
+  assert.match(
+    await cli('group', 'jobs', 'list', 'mail'),
+    /retrying +2 \(next\) .*SMTP refused the login.*running +1 +-/s,
+  );
   assert.equal((await http('GET', '/groups/mail')).failing, 1);
   assert.equal((await http('GET', '/groups/mail/jobs?limit=1')).jobs[0].nextTry.length, 24);
   assert.match((await cluster.command(node, ['doctor'])).stdout, /"mail" has 1 failing event/);

@@ -73,6 +73,8 @@ test('the CLI shows a failure, and skips, seeks, rebuilds and deletes', async (c
     runCli(['projection', ...line.split(' '), '-H', `127.0.0.1:${port}`, '--stream', 'cli']);
   assert.match((await run('list')).stdout, /^totals +failing +2 .*no such.+customer$/m);
   assert.match((await run('show totals')).stdout, new RegExp(`^failing event +${badId}$`, 'm'));
+  const between = /^instance +none between retries \(last attempt \d+s ago\)$/m;
+  await until('no attempt is running', async () => between.test((await run('show totals')).stdout));
   assert.deepEqual(JSON.parse((await run('skip totals --json')).stdout), { name: 'totals', eventId: badId });
   await projection.waitFor();
   await run('seek totals 3.1');
