@@ -12,7 +12,7 @@ export const INDEX_LIMITS = {
   indexLeafCacheBytes: 8 * MiB,
   /** A merge larger than this runs concurrently with smaller merges, so that it does not delay them. */
   indexLargeMergeBytes: 128 * MiB,
-  /** If fewer log bytes than this are added per tick, the index merges its runs more thoroughly. */
+  /** If fewer bytes than this are indexed per tick, the index merges its runs more thoroughly. */
   indexQuietBytes: 2 * MiB,
   /** The share of one CPU core that purging a large index run may use. */
   indexPurgeShare: 1 / 6,

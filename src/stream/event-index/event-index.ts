@@ -69,8 +69,8 @@ export class EventIndex implements BudgetUser {
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
   /**
-   * The size of the records indexed since the last tick, and the number of consecutive ticks in which few bytes were
-   * indexed.
+   * The size of the records indexed since the last tick, or of their postings if that is larger, and the number of
+   * consecutive ticks in which few bytes were indexed.
    */
   private readonly pace = { bytes: 0, quietTicks: 0 };
   /** The log index of the last erasure whose purge has started. */
@@ -375,10 +375,12 @@ export class EventIndex implements BudgetUser {
 
   private *adding({ active }: IndexTree, records: readonly LogRecord[]): Work<void> {
     for (const record of records) {
+      const tableBytes = active.memoryBytes;
       yield* active.adding(record);
       const bytes = plainSizeOf(record);
       this.debtBytes = Math.max(0, this.debtBytes - bytes);
-      this.pace.bytes += bytes;
+      // An event with tags is copied several times, so it causes more merging than its size in the log suggests.
+      this.pace.bytes += Math.max(bytes, active.memoryBytes - tableBytes);
       if (active.memoryBytes >= LIMITS.indexTableBytes) return;
     }
   }
