@@ -100,8 +100,8 @@ const streams = [streamOf(client, 1), streamOf(client.forStream('other'), 0.1)];
 try {
   await client.createStream('other');
   for (const stream of streams) await fill(stream);
-  // A warm-up, which also lets the index catch up.
-  await ratesOf(streams);
+  // The warm-up also lets the index finish the merges that follow the fill.
+  await ratesOf(streams, sleep(4000 * option('seconds')));
   await measure(cluster, streams, { glob: '/customers/0' });
   await measure(cluster, streams, { tags: ['tenth'] });
   for (const stream of streams) {

@@ -65,7 +65,18 @@ async function read(node: ClusterNode, request: Partial<proto.ReadRequest>): Pro
 async function appendUnless(node: ClusterNode): Promise<void> {
   const client = node.connect();
   const conditions = [
-    { globs: [HOSTILE_GLOB], exclude: [], types: [], tags: [], anyOf: [], subtrees: [], within: [], after: '' },
+    {
+      globs: [HOSTILE_GLOB],
+      exclude: [],
+      types: [],
+      tags: [],
+      anyOf: [],
+      subtrees: [],
+      within: [],
+      after: '',
+      erasureGeneration: 0,
+      retainedFrom: 0,
+    },
   ];
   try {
     const request = {
