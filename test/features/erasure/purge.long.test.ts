@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CounterSet } from '../../../src/base/index.js';
+import { CounterSet, LIMITS } from '../../../src/base/index.js';
 import {
   backUp,
   dumpNode,
@@ -12,6 +12,7 @@ import {
   verifyBackup,
   verifyNode,
 } from '../../../src/offline/index.js';
+import { Journal } from '../../../src/storage/log/journal.js';
 import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing } from '../../../src/stream/index.js';
@@ -19,7 +20,6 @@ import type { RecordPurge } from '../../../src/stream/ports.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { filesHolding } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 import {
   assertGone,
@@ -105,27 +105,25 @@ test(
 
 test(
   'a purge removes events that retention has left on disk, and the records in the journal',
-  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
     const ann = new Person();
     const client = cluster.client();
     await versionIsActive(client);
-    const others = await Promise.all(
-      ['a', 'b', 'c', 'd', 'e'].map((name) => client.createStream(name).then(() => client.forStream(name))),
-    );
-    await until('the journal holds the event', async () => {
-      // The first write is flushed alone. The writes that queue behind it share the journal.
-      await Promise.all([...others.map((other) => other.produce({ namespace: '/kept' })), client.produce(ann.event())]);
-      const files = (await filesHolding(cluster.dataDir, [ann.fields.data])).get(ann.fields.data) ?? [];
-      return files.some((file) => file.endsWith('journal'));
-    });
+    // Journal the event although no other stream shares its fsync, and let only the purge drain the journal.
+    const { journalAgeMs } = LIMITS;
+    context.after(() => Object.assign(LIMITS, { journalAgeMs }));
+    Object.assign(LIMITS, { journalAgeMs: 3_600_000 });
+    const busy = context.mock.getter(Journal.prototype, 'areManyBusy', () => true);
+    await client.produce(ann.event());
+    busy.mock.restore();
     await client.produce({ namespace: '/kept' });
     await client.setStream({ maxEvents: 1 });
     await until('retention has removed the events', async () => (await client.stream()).events === 1);
+    assert.ok(readFileSync(join(cluster.dataDir, 'node-1', 'groups', 'journal')).includes(ann.fields.data));
     const erasure = await client.erase(ann.selector);
     await erasure.purged();
     await assertGone(cluster.dataDir, ann.markers);
     assert.deepEqual([erasure.events, (await contents(client)).length], [0, 1]);
-    await Promise.all(others.map((other) => other.close()));
   }),
 );
 
