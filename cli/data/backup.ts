@@ -45,9 +45,8 @@ export function backupCommand(): Command {
         return backUp({ client, stream, directory, onProgress });
       }),
     );
-    const { backup, addedRecords, addedBytes } = run;
-    warnUnlessConfirmed(backup);
-    await printResult(settings.flag('json') ? { ...backup, addedRecords, addedBytes } : textOf(run));
+    warnUnlessConfirmed(run.backup);
+    await printResult(settings.flag('json') ? jsonOf(run) : textOf(run));
   });
 }
 
@@ -72,10 +71,11 @@ async function backUpStreams(directory: string, settings: Settings): Promise<num
       note(`error: ${done.stream}: ${message} (${code})`);
       continue;
     }
-    const { stream, backup, addedRecords, addedBytes } = done;
+    const { stream, backup, addedRecords, purgedEvents } = done;
     warnUnlessConfirmed(backup);
-    const text = `${stream}: ${eventsText(backup)}, ${sizeText(backup.bytes)}, new: ${addedRecords} entries\n`;
-    await printResult(settings.flag('json') ? `${JSON.stringify({ ...backup, addedRecords, addedBytes })}\n` : text);
+    const purged = purgedEvents === undefined ? '' : `, purged: ${erasedText(purgedEvents)}`;
+    const text = `${stream}: ${eventsText(backup)}, ${sizeText(backup.bytes)}, new: ${addedRecords} entries${purged}\n`;
+    await printResult(settings.flag('json') ? `${JSON.stringify(jsonOf(done))}\n` : text);
   }
   const { accounts } = (await describeClusterBackup(directory)) ?? {};
   if (accounts && accounts.users + accounts.apiKeys > 0 && !settings.flag('json'))
@@ -99,13 +99,22 @@ export function nonEmpty(text: string): string {
   throw new InvalidArgumentError('It is empty.');
 }
 
-function textOf({ backup, addedRecords, addedBytes }: BackupRun): string {
+function jsonOf({ backup, addedRecords, addedBytes, purgedEvents = 0 }: BackupRun): object {
+  return { ...backup, addedRecords, addedBytes, purgedEvents };
+}
+
+function textOf({ backup, addedRecords, addedBytes, purgedEvents }: BackupRun): string {
   const { directory, stream, lastIndex, lastTerm, confirmed } = backup;
   const sure = confirmed ? 'confirmed with a majority' : 'not confirmed with a majority';
   const added = `${addedRecords} entries, ${sizeText(addedBytes)}`;
+  const purged = purgedEvents === undefined ? '' : `Purged ${erasedText(purgedEvents)} from the backup\n`;
   return `Backed up stream ${stream} to ${directory}: ${eventsText(backup)}, ${sizeText(backup.bytes)}
 up to commit index ${lastIndex} of term ${lastTerm}, ${sure}; new in this run: ${added}
-`;
+${purged}`;
+}
+
+export function erasedText(count: number): string {
+  return `${count} erased ${count === 1 ? 'event' : 'events'}`;
 }
 
 export function eventsText({ firstCounter, lastCounter }: Pick<BackupSummary, 'firstCounter' | 'lastCounter'>): string {

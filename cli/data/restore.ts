@@ -7,13 +7,14 @@ import type {
   ClusterBackupSummary,
   ExportedErasure,
   Restored,
+  RestoredLog,
   RestorePoint,
 } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
 import { EXIT, printResult, sizeText, warn, withProgress } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
-import { accountsText, eventsText, nonEmpty } from './backup.js';
+import { accountsText, erasedText, eventsText, nonEmpty } from './backup.js';
 
 const HELP = `With --data-dir and --actor-id, creates the only member of a NEW cluster. Start it
 with the same options, then add nodes with --peer-addr. A single-stream backup becomes
@@ -113,12 +114,9 @@ async function restoreStream(backupDirectory: string, stream: string, settings: 
       return restoreInto({ client, backupDirectory, stream, replicas, point, erasures, onProgress });
     }),
   );
-  const { backup, incarnation, ...held } = restored;
-  warnIfStale(backup);
+  warnIfStale(restored.backup);
   await printResult(
-    settings.flag('json')
-      ? restored
-      : `Stream ${stream} contains ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}.\n`,
+    settings.flag('json') ? restored : `Stream ${stream} contains ${contentsText(restored, erasures !== undefined)}.\n`,
   );
 }
 
@@ -135,15 +133,19 @@ async function restore(backupDirectory: string, settings: Settings): Promise<voi
   });
   warnOfOmissions(restored.cluster);
   for (const { backup } of restored.streams) warnIfStale(backup);
-  await printResult(settings.flag('json') ? { actorId: actor, ...restored } : reportOf(restored, dataDir, actor));
+  const report = reportOf(restored, dataDir, actor, erasures !== undefined);
+  await printResult(settings.flag('json') ? { actorId: actor, ...restored } : report);
 }
 
 function erasuresIn(settings: Settings): ExportedErasure[] | undefined {
-  return settings.parsed('erasures', (path) =>
+  const erasures = settings.parsed('erasures', (path) =>
     readTextFile(path, LIMITS.snapshotBytes)
       .split('\n')
       .flatMap((line, at) => (line.trim() === '' ? [] : [erasureOf(line, at + 1)])),
   );
+  if (erasures?.every(({ ranges }) => ranges.length === 0))
+    warn('the --erasures file lists no events; check that it was exported from the right stream, after the erasure');
+  return erasures;
 }
 
 function erasureOf(line: string, number: number): ExportedErasure {
@@ -175,11 +177,14 @@ function pointOf(text: string, nowMs: number): RestorePoint {
   return { kind: 'event', counter: id.counter, id };
 }
 
-function reportOf({ directory, clusterId, streams, cluster }: Restored, dataDir: string, actor: number): string {
-  const lines = streams.map(
-    ({ stream, backup, ...held }) =>
-      `  ${stream}: ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}\n`,
-  );
+function contentsText({ backup, erasedEvents, ...held }: RestoredLog, hasErasures: boolean): string {
+  const leftOut = hasErasures || erasedEvents > 0 ? `; left out ${erasedText(erasedEvents)}` : '';
+  return `${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}${leftOut}`;
+}
+
+function reportOf(restored: Restored, dataDir: string, actor: number, hasErasures: boolean): string {
+  const { directory, clusterId, streams, cluster } = restored;
+  const lines = streams.map((log) => `  ${log.stream}: ${contentsText(log, hasErasures)}\n`);
   return `Actor ${actor} in ${directory} is the only member of the new cluster ${clusterId}. Its streams:
 ${lines.join('')}${accountsText(cluster?.accounts)}
 What to do next:

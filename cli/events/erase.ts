@@ -14,8 +14,9 @@ hidden at once, and each replica then removes them from its files. An event must
 every kind of option. Asks for confirmation on a terminal, and otherwise requires --yes.
 
 Examples:
-  $ flotilla erase -n '/customers/7/**' --dry-run
+  $ flotilla erase --tag customer:7 --dry-run
   $ flotilla erase --tag customer:7 --reason 'request 481' --yes --wait
+  $ flotilla erase -n '/customers/7/**'
   $ flotilla erase --id 481.2 --yes
   $ flotilla erase --tag customer:7 --backup /backups/default --yes`;
 
@@ -37,7 +38,7 @@ export function eraseCommand(): Command {
     .option('--type <type>', 'erase events of this type; repeatable', collect)
     .option('--id <id>', 'erase the event with this id; repeatable', collect)
     .option('--reason <text>', 'record why; it is stored and logged, so leave out personal data')
-    .option('--backup <dir>', 'erase from this backup instead of from the cluster')
+    .option('--backup <dir>', 'erase from one stream of this backup instead of from the cluster')
     .option('--dry-run', 'only count the events')
     .option('-y, --yes', 'skip the confirmation prompt')
     .option('--wait', 'wait until every replica has purged the events')
@@ -76,10 +77,13 @@ async function eraseLive(settings: Settings, client: FlotillaClient, selector: E
   if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true })))) return;
   const erasure = await withProgress('erasing', () => client.erase(selector, { reason: settings.text('reason') }));
   const [isJson, waits] = [settings.flag('json'), settings.flag('wait')];
-  if (!isJson) await printResult(`Erasure ${erasure.id} has hidden ${countText(erasure)}\n`);
+  const outcome = isEmpty(erasure) ? 'matched no events' : `has hidden ${countText(erasure)}`;
+  if (!isJson) await printResult(`Erasure ${erasure.id} ${outcome}\n`);
+  if (settings.flag('yes')) warnIfEmpty(erasure);
+  // Even an empty erasure starts a purge, which removes expired events from the disk.
   if (waits) await waitForPurge(erasure);
   if (isJson) await printResult({ ...erasure, purged: waits });
-  else
+  else if (!isEmpty(erasure))
     await printResult(waits ? 'Every replica has purged them\n' : 'Follow the purge with "flotilla erasures list"\n');
 }
 
@@ -93,6 +97,7 @@ async function eraseBackup(
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);
+  if (settings.flag('yes')) warnIfEmpty(counts);
 }
 
 /** Returns false after a dry run. Rejects with CANCELLED if the user declines. */
@@ -101,9 +106,20 @@ async function mayErase(settings: Settings, count: () => Promise<Counts>): Promi
   if (!dryRun && settings.flag('yes')) return true;
   const { events, copies } = await withProgress('counting', count);
   const text = countText({ events, copies });
+  warnIfEmpty({ events, copies });
   if (dryRun) await printResult(settings.flag('json') ? { events, copies, dryRun } : `Would erase ${text}\n`);
   else if (!(await confirm(`Permanently erase ${text}?`))) throw new FlotillaError('CANCELLED', 'nothing was erased');
   return !dryRun;
+}
+
+function isEmpty({ events, copies }: Counts): boolean {
+  return events + copies === 0;
+}
+
+/** Only a warning, because repeating an erasure must succeed. */
+function warnIfEmpty(counts: Counts): void {
+  if (isEmpty(counts))
+    warn('nothing matched: check the selector and --stream, unless the events are already erased or expired');
 }
 
 function waitForPurge(erasure: Erasure): Promise<void> {
@@ -131,6 +147,17 @@ function progressText({ actorId, state, processedBytes }: ReplicaPurge): string 
   return `node ${actorId} ${state}${processedBytes > 0 ? ` (${sizeText(processedBytes)})` : ''}`;
 }
 
+/** For example, "purged on nodes 1 and 2; node 3 unreachable". */
+function purgeText(replicas: readonly ReplicaPurge[]): string {
+  const pending = replicas.filter(({ state }) => state !== 'purged').map(progressText);
+  if (pending.length === 0) return 'purged';
+  const purged = replicas.filter(({ state }) => state === 'purged').map(({ actorId }) => actorId);
+  const last = purged.pop();
+  if (last === undefined) return pending.join(', ');
+  const nodes = purged.length === 0 ? `node ${last}` : `nodes ${purged.join(', ')} and ${last}`;
+  return `purged on ${nodes}; ${pending.join(', ')}`;
+}
+
 /** `flotilla erasures …`: shows past erasures. */
 export function erasuresCommand(): Command {
   return new Command('erasures')
@@ -151,12 +178,8 @@ function listCommand(): Command {
     if (settings.flag('json'))
       return await printResult(listed.map(({ erasure, replicas }) => ({ ...erasure, replicas })));
     const rows = listed.map(({ erasure: { id, time, events, copies, account, reason, complete }, replicas }) => {
-      const pending = replicas.filter(({ state }) => state !== 'purged');
-      const state = [
-        ...(complete ? [] : ['incomplete']),
-        ...(pending.length === 0 ? ['purged'] : pending.map(progressText)),
-      ];
-      return [String(id), time?.toISOString() ?? '', String(events), String(copies), account, state.join(', '), reason];
+      const state = `${complete ? '' : 'incomplete; '}${purgeText(replicas)}`;
+      return [String(id), time?.toISOString() ?? '', String(events), String(copies), account, state, reason];
     });
     await printResult(tableOf([['ID', 'TIME', 'EVENTS', 'COPIES', 'ACCOUNT', 'STATE', 'REASON'], ...rows]));
     for (const { actorId, problem } of listed[0]?.replicas ?? [])
@@ -179,8 +202,8 @@ async function withReplicas(client: FlotillaClient, limit: number | undefined): 
   return listed;
 }
 
-const EXPORT_HELP = `Writes the ids of all erased events as JSON lines. Pass the file to "flotilla restore
---erasures" when you restore a backup that is older than an erasure.
+const EXPORT_HELP = `Writes the ids of one stream's erased events as JSON lines. Pass the file to "flotilla
+restore --erasures" when you restore a backup that is older than an erasure.
 
 Example:
   $ flotilla erasures export -o erasures.jsonl`;

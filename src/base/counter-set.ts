@@ -74,6 +74,13 @@ export class CounterSet {
     return this.firstFrom(first) <= last && first <= this.last;
   }
 
+  /** The number of counters from `first` to `last`, inclusive. */
+  countBetween(first: number, last: number): number {
+    let count = 0;
+    for (const [from, to] of this.ranges()) count += Math.max(0, Math.min(to, last) - Math.max(from, first) + 1);
+    return count;
+  }
+
   /** The lowest counter that is at least `counter`, or infinity. */
   firstFrom(counter: number): number {
     const first = this.firsts[firstWhere(this.lasts, (last) => last >= counter)];

@@ -3,7 +3,7 @@ import { CounterSet, invalidArgument, logIndex, VERSION_5 } from '../base/index.
 import { DEFAULT_STREAM } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
 import { guardedFor, replaceFile } from '../storage/disk/index.js';
-import { ErasureMatcher, purgeRecord } from '../stream/index.js';
+import { countBlanks, ErasureMatcher, purgeRecord } from '../stream/index.js';
 import {
   batchesOf,
   compileErasureSelector,
@@ -46,16 +46,20 @@ async function* recordsAfter(folder: BackupFolder, after: number): AsyncGenerato
   }
 }
 
-/** Applies the erasures that a locked backup has copied to its older files. */
-export async function purgeBackup(folder: BackupFolder): Promise<void> {
+/** Applies the erasures that a locked backup has copied to its older files. Returns the number of events removed. */
+export async function purgeBackup(folder: BackupFolder): Promise<number> {
   const erased = await pendingErasures(folder);
-  if (erased === undefined) return;
-  await rewriteFiles(folder, erased);
+  if (erased === undefined) return 0;
+  const removed = await rewriteFiles(folder, erased);
   await folder.writeManifest({ ...folder.requireManifest(), purgedThrough: erased.through });
+  return removed;
 }
 
-/** Each replacement gets a new name and is listed before the old file is deleted, so the backup is always valid. */
-async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<void> {
+/**
+ * Returns the number of events removed. Each replacement gets a new name and is listed before the old file is deleted,
+ * so the backup is always valid.
+ */
+async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<number> {
   const { begin, files, purgedThrough = 0 } = folder.requireManifest();
   const write = async (stem: string, content: Uint8Array): Promise<BackupFile> => {
     const sha256 = sha256Hex(content);
@@ -71,12 +75,17 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<void>
       checkpoint: await write(CHECKPOINT, encodeCheckpoint(checkpoint)),
     });
 
+  let removed = 0;
   for (const [at, file] of files.entries()) {
     const { tail } = file;
     const before = files[at - 1]?.tail ?? begin;
     if (tail.index <= purgedThrough && !erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1)) continue;
     const records = await folder.readRecords(file, before);
-    const purged = records.map((record) => purgeRecord(record, erased));
+    const purged = records.map((record) => {
+      const result = purgeRecord(record, erased);
+      if (result !== record) removed += countBlanks(result) - countBlanks(record);
+      return result;
+    });
     if (purged.every((record, position) => record === records[position])) continue;
     const stored = await write(
       recordsFileName(before.index + 1, tail.index),
@@ -88,6 +97,7 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<void>
   }
   await folder.removeLeftovers();
   await folder.disk.syncDirectory(folder.path);
+  return removed;
 }
 
 /** Returns what a restore must leave out: the backup's own erasures, and those in `exported` that concern it. */

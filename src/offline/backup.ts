@@ -52,6 +52,8 @@ export interface BackupRun {
   readonly backup: BackupSummary;
   readonly addedRecords: number;
   readonly addedBytes: number;
+  /** The number of erased events and copies that this run removed from the backup. Absent if there were none. */
+  readonly purgedEvents?: number;
 }
 
 /**
@@ -96,8 +98,9 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
     }
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
     await run.writer.finish(run.start.confirmed);
-    await purgeBackup(folder);
-    return { backup: summaryOf(path, folder.requireManifest()), addedRecords, addedBytes };
+    const purgedEvents = await purgeBackup(folder);
+    const backup = summaryOf(path, folder.requireManifest());
+    return { backup, addedRecords, addedBytes, ...(purgedEvents > 0 && { purgedEvents }) };
   } catch (error) {
     throw error instanceof FlotillaError ? withAdvice(error, path, manifest) : unwritable(error, path);
   } finally {

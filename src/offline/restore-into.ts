@@ -64,5 +64,6 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
     incarnation,
     firstCounter: before.nextCounter,
     lastCounter: tail.nextCounter - 1,
+    erasedEvents: erased?.counters.countBetween(before.nextCounter, tail.nextCounter - 1) ?? 0,
   };
 }

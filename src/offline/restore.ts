@@ -74,6 +74,8 @@ export interface RestoredLog {
   readonly backup: BackupSummary;
   readonly firstCounter: number;
   readonly lastCounter: number;
+  /** The number of events and copies left out because of `erasures`, or of an unfinished purge of the backup. */
+  readonly erasedEvents: number;
 }
 
 /** A stream backup and its destination in the new cluster. */
@@ -253,5 +255,6 @@ async function restoreStream(
     onProgress?.(tail.nextCounter - 1);
   }
   const counters = { firstCounter: before.nextCounter, lastCounter: tail.nextCounter - 1 };
-  return { stream, incarnation, backup: summaryOf(backup.path, manifest), ...counters };
+  const erasedEvents = erased?.counters.countBetween(counters.firstCounter, counters.lastCounter) ?? 0;
+  return { stream, incarnation, backup: summaryOf(backup.path, manifest), erasedEvents, ...counters };
 }

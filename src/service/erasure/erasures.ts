@@ -98,7 +98,9 @@ export class ErasureUseCases {
         return former.includes(actor) ? [] : [{ ...none, reachable: true, problem: 'its replica is being created' }];
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        return [{ ...none, problem: signal.aborted ? 'it does not respond' : error.message }];
+        // The dispatcher routes to a node as it does to a leader, so NO_LEADER means that the link to it is down.
+        const isDown = signal.aborted || error.code === 'NO_LEADER';
+        return [{ ...none, problem: isDown ? 'it is unreachable and will purge when it returns' : error.message }];
       }
     };
     const asked = erasureIndex === 0 ? current : [...current, ...former];

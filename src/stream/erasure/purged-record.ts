@@ -65,6 +65,10 @@ export function* findingBlanks(record: LogRecord): Work<CounterRange[]> {
   return ranges;
 }
 
+export function countBlanks(record: LogRecord): number {
+  return finish(findingBlanks(record)).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+}
+
 /**
  * Removes erased events from a record, along with the derived data that may quote them. Returns the same object if it
  * holds none. Applying the result yields the same state as the original, once the erasure is applied too (ADR 40).
