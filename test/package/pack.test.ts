@@ -35,9 +35,11 @@ test('the package contains only the expected files', async () => {
   const { installed } = await packedPackage();
   assert.deepEqual(readdirSync(installed).sort(), [
     'CHANGELOG.md',
+    'CONTRIBUTING.md',
     'LICENSE',
     'README.md',
     'cli',
+    'cluster-examples',
     'dist',
     'docs',
     'package.json',
@@ -48,9 +50,15 @@ test('the package contains only the expected files', async () => {
   );
   const strange = files
     .filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path))
+    .filter((path) => !/^cluster-examples\/.*\.(ts|mjs|css|ya?ml|tpl|txt|service)$/.test(path))
     .filter((path) => !/^docs\/images\/[\w-]+\.(png|svg)$/.test(path))
     .filter((path) => !/^dist\/console\/(licenses\/.*|[\w-]+\.(css|svg|woff2))$/.test(path));
   assert.deepEqual(strange, []);
+});
+
+test('the package contains every file that its pages link to', async () => {
+  const { installed } = await packedPackage();
+  await assert.doesNotReject(run(process.execPath, [join(ROOT, 'scripts/check-links.mjs'), installed]));
 });
 
 test('the package contains every page of the manual that the code names', async () => {
