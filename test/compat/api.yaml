@@ -1932,6 +1932,7 @@ types:
     addedBytes: number
     addedRecords: number
     backup: $BackupSummary
+    purgedEvents?: number
   $BackupSummary:
     bytes: number
     clusterId: string
@@ -4147,6 +4148,7 @@ types:
     streams: { Array<0>: $RestoredLog }
   $RestoredLog:
     backup: $BackupSummary
+    erasedEvents: number
     firstCounter: number
     incarnation: string
     lastCounter: number
@@ -4425,7 +4427,7 @@ types:
     types: { Array<0>: string }
     where: { Array<0>: string }
   $StreamBackup:
-    - { addedBytes: number, addedRecords: number, backup: $BackupSummary, stream: string }
+    - { addedBytes: number, addedRecords: number, backup: $BackupSummary, purgedEvents?: number, stream: string }
     - { error: $FlotillaError, stream: string }
   $StreamChange:
     changes: $StreamSettings_2
