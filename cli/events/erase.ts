@@ -4,7 +4,7 @@ import type { Erasure, ErasureSelector, FlotillaClient, ReplicaPurge } from '../
 import { parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { confirm } from '../io/confirm.js';
-import { warnOfList } from '../io/filter-options.js';
+import { tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { EXIT, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
@@ -63,11 +63,11 @@ type Selector = Record<'glob' | 'tags' | 'types' | 'ids', readonly string[] | un
 
 async function selectorOf(settings: Settings): Promise<Selector> {
   const { compileFilter } = await import('../../src/wire/index.js');
-  const [glob, tags, types, ids] = ['namespace', 'tag', 'type', 'id'].map((name) => settings.list(name));
+  const [glob, types, ids] = ['namespace', 'type', 'id'].map((name) => settings.list(name));
+  const tags = tagsOf(settings, 'tag');
   if ([glob, tags, types, ids].every((values) => values === undefined))
     settings.fail('specify the events to erase with -n, --tag, --type or --id');
   settings.checked('namespace', () => compileFilter({ globs: glob }));
-  settings.checked('tag', () => compileFilter({ tags }));
   for (const id of ids ?? []) settings.checked('id', () => parseEventId(id, 'id'));
   for (const text of glob ?? []) warnOfList(text);
   return { glob, tags, types, ids };

@@ -55,7 +55,10 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
 export function tagsOf(settings: Settings, name: string): readonly string[] | undefined {
   const tags = settings.list(name);
   settings.checked(name, () => checkTags(tags ?? [], 'tags'));
-  for (const tag of tags ?? []) if (tag.includes(',')) warn(`--${name} ${tag} is one tag; repeat the flag for several`);
+  for (const tag of tags ?? []) {
+    if (tag.includes(',')) warn(`--${name} ${tag} is one tag; repeat the flag for several`);
+    if (tag.includes('*')) warn(`--${name} ${tag} is one exact tag; tags are not globs`);
+  }
   return tags;
 }
 

@@ -95,7 +95,7 @@ export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateO
 export type { EventDefinition } from './typed/event-kind.js';
 export type { CreatedEvent, EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
 export type { StandardSchema } from './typed/standard-schema.js';
-export type { TagValues } from './typed/tag-values.js';
+export type { DerivedTags, TagValues } from './typed/tag-values.js';
 export { type ClientOf, TypedClient } from './typed/typed-client.js';
 export { TypedEvents } from './typed/typed-events.js';
 export { TypedProducer } from './typed/typed-producer.js';

@@ -18,6 +18,9 @@ export interface CommandOptions extends CallOptions {
   /**
    * Among the calls that one account makes on one stream with this key, at most one appends events. The other calls
    * return its receipt, whatever `decide` would return. A call that appends nothing does not use up the key.
+   *
+   * Keys are shared by all aggregates, so include the command and the entity. `receipt.isDuplicate` is true if the key
+   * had been used.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -147,6 +150,7 @@ export class Command<In> {
       if (decided.length === 0) return { kind: 'declined' };
       inputs = this.target.form.encode(decided);
       events = toNewEvents(inputs, this.delivery && parseEventId(this.delivery.origin.eventId, 'event.id'));
+      for (const { reader } of this.loads) reader.checkNewEvents?.(events);
     } catch (error) {
       return { kind: 'failed', error };
     }

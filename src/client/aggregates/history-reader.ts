@@ -42,6 +42,7 @@ export class HistoryReader<State> {
   readonly scope: Scope;
   readonly fold: Fold<State>;
   readonly snapshots: Snapshots<State> | undefined;
+  readonly checkNewEvents: Model<State, unknown>['checkNewEvents'];
 
   constructor(context: ClientContext, model: Model<State, unknown>) {
     const snapshot = model.options?.snapshot;
@@ -49,6 +50,7 @@ export class HistoryReader<State> {
     this.fold = new Fold(model, context.stream);
     this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, model.form.signature);
     this.scope = new Scope(model.of);
+    this.checkNewEvents = model.checkNewEvents;
   }
 
   /** The selector for the next read. */

@@ -29,7 +29,7 @@ export class Load<State> {
    * be stale.
    */
   origin: 'cache' | 'local' | 'quorum' = 'quorum';
-  private readonly reader: HistoryReader<State>;
+  readonly reader: HistoryReader<State>;
   private readonly signal: AbortSignal | undefined;
   private readonly cache: HistoryCache | undefined;
   /** Part of the cache key, because another token may have other permissions. */

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
+import type { NewEvent } from '../../event/index.js';
 import { wordOf } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { optionsCheck } from '../option-check.js';
@@ -47,6 +48,8 @@ export interface Model<State, Out> {
   readonly initial: State;
   readonly evolve: Evolve<State, Out>;
   readonly options?: AggregateOptions<State> | undefined;
+  /** Throws if a command on the aggregate must not append these events. */
+  readonly checkNewEvents?: ((events: readonly NewEvent[]) => void) | undefined;
 }
 
 const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must return the next state synchronously";

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
+import type { NewEvent } from '../../event/index.js';
 import { AGGREGATE_KINDS, type AggregateOptions, type Model } from '../aggregates/model.js';
 import type { AggregateScope } from '../aggregates/scope.js';
 import { checkTexts } from '../arguments.js';
@@ -8,7 +9,7 @@ import type { EventKind } from './event-kind.js';
 import type { EventSchemas, TemplateOf, TypedEvent } from './event-types.js';
 import { NamespaceTemplate, type ParameterNames, parameterValue } from './namespace-template.js';
 import type { SchemaOutput } from './standard-schema.js';
-import { tagOf } from './tag-values.js';
+import { checkedTagOf } from './tag-values.js';
 
 /** The events of an entity: a namespace template and everything below it, or those that have all of the named tags. */
 export type EntityScope = string | { readonly tags: readonly string[] };
@@ -25,12 +26,21 @@ type TemplatesIn<Schemas extends EventSchemas, Scope extends string> = Extract<
   Scope | `${Scope}/${string}`
 >;
 
-/** Resolves to the scope if it is valid, and otherwise to an error message that the compiler shows. */
-export type CheckedEntityScope<Schemas extends EventSchemas, Scope extends EntityScope> = Scope extends string
+/**
+ * Resolves to the scope if it is valid, and otherwise to a type that makes the compiler name the mistake. If the first
+ * condition were distributive, the compiler would widen the tag names to `string`.
+ */
+export type CheckedEntityScope<Schemas extends EventSchemas, Scope extends EntityScope, TagName> = [Scope] extends [
+  string,
+]
   ? [TemplatesIn<Schemas, Scope>] extends [never]
     ? `no defined template starts with ${Scope}`
     : Scope
-  : Scope;
+  : string extends KeyNames<Scope>
+    ? Scope
+    : [KeyNames<Scope>] extends [TagName]
+      ? Scope
+      : { readonly tags: readonly TagName[] };
 
 type HandlersOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>, State> = {
   readonly [Template in Templates]: (
@@ -101,7 +111,30 @@ export class AggregateDefinition<Key extends string, State> {
       initial: initial(),
       evolve: (state, event) => handlers[event.template]?.(state, event) as State,
       options: { history, snapshot, unknownEvents, clone: () => initial() },
+      checkNewEvents: this.template === undefined ? (events) => this.checkTagged(events) : undefined,
     };
+  }
+
+  /**
+   * Rejects events that have a handler but that no aggregate of this kind can select, because the rule that it guards
+   * would never see them. A tag may be absent on purpose: the definition then returns its name without a value, or
+   * gives it to another event of the batch.
+   */
+  private checkTagged(events: readonly NewEvent[]): void {
+    const kinds = events.map(({ namespace }) => this.form.kindAt(namespace));
+    for (const name of this.keys) {
+      const tagged = new Set(kinds.filter((_, at) => events[at]?.tags?.some((tag) => tag.startsWith(`${name}:`))));
+      for (const [at, event] of events.entries()) {
+        const kind = kinds[at];
+        if (kind === undefined || tagged.has(kind)) continue;
+        const names = kind.tagNamesOf(event);
+        if (names === undefined || names.includes(name)) continue;
+        throw invalidArgument(
+          `events[${at}]: the aggregate selects the tag "${name}", but ${kind.template.text} derives ` +
+            `${names.join(', ') || 'none'}; correct the name, or derive { ${name}: undefined } if the tag is optional`,
+        );
+      }
+    }
   }
 
   private scopeOf(params: Readonly<Record<string, string>>): AggregateScope {
@@ -110,7 +143,7 @@ export class AggregateDefinition<Key extends string, State> {
     // all.
     const strictest = kinds.find(({ isBare }) => isBare) ?? kinds[0];
     if (this.template !== undefined) return this.template.fill((name) => strictest?.componentOf(params, name) ?? '');
-    const tags = Object.entries(params).map(([name, value]) => tagOf(name, value));
+    const tags = Object.entries(params).map(([name, value]) => checkedTagOf(name, value, `params.${name}`));
     return { anyOf: [{ glob: kinds.map(({ template }) => template.glob), tags }] };
   }
 }

@@ -24,6 +24,7 @@ import type {
 } from './event-types.js';
 import type { NamespaceOf, ParameterNames, Values } from './namespace-template.js';
 import type { StandardSchema } from './standard-schema.js';
+import type { DerivedTags, TagNameOf } from './tag-values.js';
 import { globOf } from './template-globs.js';
 
 /**
@@ -94,7 +95,7 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
    * });
    */
   aggregate<const Scope extends EntityScope, State>(
-    scope: CheckedEntityScope<Schemas, Scope>,
+    scope: CheckedEntityScope<Schemas, Scope, TagNameOf<Schemas, IsStrict>>,
     rules: AggregateRules<Schemas, Scope, State>,
   ): AggregateDefinition<KeyNames<Scope>, State> {
     return new AggregateDefinition(this.catalog, scope, rules);
@@ -144,6 +145,14 @@ export type StateOf<Definition> = Definition extends AggregateDefinition<string,
 type BareSchema<Schema> = Schema extends StandardSchema ? StandardSchema : Schema & StandardSchema;
 
 /**
+ * Infers the keys that all `tags` functions return, and then resolves to `unknown`, so that the compiler does not check
+ * the definitions a second time.
+ */
+type TagNamesIn<Name extends string> = [Name] extends [unknown]
+  ? unknown
+  : { readonly [template: string]: { readonly tags: (event: never) => { readonly [Key in Name]: unknown } } };
+
+/**
  * Defines the events of each namespace template, using any Standard Schema library, such as Zod, Valibot, ArkType or
  * Effect. A parameter in braces matches one path component. Each value is an {@link EventDefinition} or a bare schema.
  *
@@ -158,13 +167,16 @@ type BareSchema<Schema> = Schema extends StandardSchema ? StandardSchema : Schem
  * await client.typed(shop).produce(shop.event('/orders/{id}/placed', { id: 7 }, { customer: 'ann' }));
  */
 export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
-export function defineEvents<Schemas>(
+export function defineEvents<Schemas, TagName extends string = never>(
   definitions: {
     readonly [Template in keyof Schemas]:
       | BareSchema<Schemas[Template]>
       | EventDefinition<Template & string, Schemas[Template]>;
-  },
-): EventDefinitions<{ readonly [Template in keyof Schemas]: SchemaOrNone<Schemas[Template]> }, true>;
+  } & TagNamesIn<TagName>,
+): EventDefinitions<
+  { readonly [Template in keyof Schemas]: SchemaOrNone<Schemas[Template]> } & DerivedTags<TagName>,
+  true
+>;
 export function defineEvents(definitions: object): unknown {
   checkOptions(definitions, {}, 'schemas');
   return new EventDefinitions(Object.entries(definitions).map(([text, given]) => new EventKind(text, given)));

@@ -1,5 +1,5 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
+import { excerpt, type NewEvent } from '../../event/index.js';
 import { decodePayload, invalidPayload } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
@@ -9,7 +9,7 @@ import { warnOnce } from '../warnings.js';
 import type { TypedEvent } from './event-types.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
-import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema, validate } from './standard-schema.js';
+import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.js';
 import { type StoredData, storedData } from './stored-data.js';
 import { type TagValues, tagOf, tagsOf } from './tag-values.js';
 import { type VersionOptions, Versions } from './versions.js';
@@ -27,7 +27,8 @@ export interface EventDefinition<Template extends string = string, Schema = Stan
   /** The default `type` of new events. Default: the template's literal components, such as `orders.placed`. */
   readonly type?: string | undefined;
   /**
-   * Derives the tags of a new event. Stored events keep their tags.
+   * Derives the tags of a new event. Stored events keep their tags. Filters and aggregates accept only the names that
+   * some definition returns, unless one returns {@link TagValues}.
    * @example
    * tags: ({ params, data }) => ({ order: params.id, sku: data.lines.map(({ sku }) => sku) })
    */
@@ -136,10 +137,8 @@ export class EventKind {
 
   /** Throws if the data is invalid. */
   decode(event: Event, params: Record<string, string>): TypedEvent {
-    const { id, namespace, data: bytes, type, tags, parentId, timestamp, metadata, contentType, deliverAt } = event;
-    const isEmpty = bytes.byteLength === 0 && contentType === undefined;
-    const stored = isEmpty ? undefined : decodePayload(bytes, contentType ?? JSON_TYPE);
-    const data = validate(this.schema, this.versions.upgrade(stored, metadata));
+    const { id, namespace, type, tags, parentId, timestamp, metadata, deliverAt } = event;
+    const data = this.dataOf(event, metadata);
     const typed = {
       id,
       template: this.template.text,
@@ -153,6 +152,23 @@ export class EventKind {
       metadata,
     };
     return deliverAt === undefined ? typed : { deliverAt, ...typed };
+  }
+
+  /** The names that the definition derives for an event, also those without a value. Undefined if it is invalid. */
+  tagNamesOf(event: NewEvent): string[] | undefined {
+    try {
+      const data = this.dataOf(event, event.metadata ?? new Map());
+      return Object.keys(this.tags?.({ params: this.match(event.namespace.split('/')) ?? {}, data }) ?? {});
+    } catch {
+      // An untyped client can append data that the definition does not accept.
+      return undefined;
+    }
+  }
+
+  private dataOf({ data, contentType }: Event | NewEvent, metadata: Event['metadata']): unknown {
+    const isEmpty = data.byteLength === 0 && contentType === undefined;
+    const stored = isEmpty ? undefined : decodePayload(data, contentType ?? JSON_TYPE);
+    return this.versions.upgrade(stored, metadata, this.schema);
   }
 
   private stored({ data, contentType = JSON_TYPE }: EventInput, field: string): StoredData {

@@ -4,7 +4,7 @@ import type { FilterOptions } from '../read/filter-options.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 import type { CheckedGlob, EventSchemas } from './event-types.js';
-import type { TagValues } from './tag-values.js';
+import type { NamedTagValues, TagNameOf } from './tag-values.js';
 
 /**
  * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events
@@ -15,7 +15,9 @@ export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends 
   'glob' | 'tags'
 > & {
   readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | undefined;
-} & ('tags' extends keyof Options ? { readonly tags?: readonly string[] | TagValues | undefined } : unknown);
+} & ('tags' extends keyof Options
+    ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | undefined }
+    : unknown);
 
 export interface Selection<Options> {
   readonly options: Options;

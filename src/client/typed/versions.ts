@@ -1,5 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, messageOf } from '../../base/index.js';
 import type { EventInput } from '../produce/event-input.js';
+import { type StandardSchema, validate } from './standard-schema.js';
 
 /**
  * Metadata keys. An event without VERSION_KEY has version 1. An event without COMPATIBLE_KEY can be read only by a
@@ -38,6 +39,8 @@ export class Versions {
     if (!Number.isSafeInteger(version) || version < 1)
       throw invalidArgument(`${field}.version: must be a positive integer`);
     const upcasts: unknown = upcast ?? [];
+    if (version === 1 && Array.isArray(upcasts) && upcasts.length > 0)
+      throw invalidArgument(`${field}.upcast: version 1 has no earlier version; set version: ${upcasts.length + 1}`);
     if (!Array.isArray(upcasts) || upcasts.length !== version - 1 || upcasts.some((each) => typeof each !== 'function'))
       throw invalidArgument(
         `${field}.upcast: version ${version} needs an array with one function per earlier version, oldest first`,
@@ -66,11 +69,24 @@ export class Versions {
     return versionOf(metadata) > this.current && !(Number(metadata.get(COMPATIBLE_KEY)) <= this.current);
   }
 
-  upgrade(data: unknown, metadata: Metadata): unknown {
+  /** Converts stored data to the current version, and returns the output of that version's schema. */
+  upgrade(stored: unknown, metadata: Metadata, schema: StandardSchema): unknown {
     const version = versionOf(metadata);
-    if (version === this.current) return data;
+    if (version >= this.current) return validate(schema, stored);
     if (Number.isNaN(version)) throw new TypeError(`the metadata ${VERSION_KEY} is not a positive integer`);
-    return this.upcasts.slice(version - 1).reduce((older, upcast) => upcast(older), data);
+    let data = stored;
+    for (const [at, upcast] of this.upcasts.slice(version - 1).entries())
+      try {
+        data = upcast(data);
+      } catch (cause) {
+        throw new TypeError(`the upcast from version ${version + at} failed: ${messageOf(cause)}`, { cause });
+      }
+    try {
+      return validate(schema, data);
+    } catch (cause) {
+      const problem = `the upcast from version ${version} to ${this.current} returned invalid data`;
+      throw new TypeError(`${problem}: ${messageOf(cause)}`, { cause });
+    }
   }
 }
 

@@ -180,12 +180,91 @@ test(
   }),
 );
 
+const countOf = (events: typeof v3, ...tags: string[]) =>
+  events.aggregate({ tags }, { initial: () => 0, evolve: { [PLACED]: (count) => count + 1 } });
+
+test(
+  'a command appends nothing if its aggregate selects a tag name that a handled event does not derive',
+  withClient(async (client) => {
+    const shop = client.typed(v3);
+    const message = /^events\[1\]: the aggregate selects the tag "custom", but .*placed derives order, customer; /;
+    const decide = () => [v3.event(PAID, { id: 1 }), placed('1')];
+    for (const names of [['custom'], ['order', 'custom']]) {
+      const count = shop.aggregate(countOf(v3, ...names), { order: 1, custom: 'ann' });
+      const due = shop.aggregate(Due, { id: 1 });
+      await assert.rejects(count.change(decide), { code: 'INVALID_ARGUMENT', message });
+      await assert.rejects(client.change({ due, count }, decide), { code: 'INVALID_ARGUMENT', message });
+    }
+    assert.deepEqual(await toArray(client.read()), []);
+  }),
+);
+
+test(
+  'a command may append events of other entities, with tags added by hand, or without an optional tag',
+  withClient(async (client) => {
+    const data = z.object({ coupon: z.string().optional(), gift: z.string().optional() });
+    const events = defineEvents({
+      [PLACED]: { data, tags: ({ data: { coupon, gift } }) => ({ coupon, ...(gift && { gift }) }) },
+      [PAID]: {},
+    });
+    const order = (given: z.input<typeof data>, tags?: string[]) => events.event(PLACED, { id: 1 }, given, { tags });
+    const cases = [
+      ['coupon', [order({ coupon: 'other' })], 0],
+      ['coupon', [order({})], 0],
+      ['gift', [events.event(PAID, { id: 1 })], 0],
+      ['gift', [order({}), order({ gift: 'a' })], 1],
+      ['tenant', [order({}, ['tenant:a'])], 1],
+    ] as const;
+    for (const [name, decided, state] of cases) {
+      const count = client.typed(events).aggregate(countOf(events as never, name), { [name]: 'a' });
+      assert.equal((await count.change(() => decided))?.state, state);
+    }
+  }),
+);
+
+test(
+  'an idempotency key that another aggregate has used returns that receipt as a duplicate',
+  withClient(async (client) => {
+    const shop = client.typed(v3);
+    const place = (id: string) => shop.aggregate(Due, { id }).change(() => [placed(id)], { idempotencyKey: 'k' });
+    const [first, second] = [await place('1'), await place('2')];
+    assert.deepEqual([first?.isDuplicate, second?.isDuplicate, second?.id, second?.state], [false, true, first?.id, 0]);
+  }),
+);
+
+test('an invalid tag value is reported under the name that the caller gave it', async () => {
+  await using client = new FlotillaClient();
+  const [shop, customer] = [client.typed(v3), 'x'.repeat(300)];
+  const aggregate = () => shop.aggregate(countOf(v3, 'customer'), { customer });
+  assert.throws(aggregate, { message: /^params.customer: the tag "customer:x.* is longer than/ });
+  assert.throws(() => shop.read({ tags: { customer } }), { message: /^tags.customer: the tag / });
+  assert.throws(() => placed('1', customer), { message: /placed.tags.customer: the tag / });
+});
+
+test(
+  'the error for an upcast that throws or returns invalid data names the version',
+  withClient(async (client) => {
+    const { id } = await client.typed(v1).produce(v1.event(PLACED, { id: 1 }, { euros: 2 }));
+    const cases: [() => never, RegExp][] = [
+      [() => ({}) as never, /: the upcast from version 1 to 3 returned invalid data: cents: /],
+      [() => assert.fail('no rate'), /: the upcast from version 2 failed: no rate$/],
+    ];
+    for (const [last, message] of cases) {
+      const events = defineEvents({
+        [PLACED]: { version: 3, data: z.object({ cents: z.int() }), upcast: [Object, last] },
+      });
+      await assert.rejects(client.typed(events).get(id), { code: 'UNEXPECTED_EVENT', message });
+    }
+  }),
+);
+
 test('rejects invalid definitions with an error that explains the mistake', () => {
   const events: [unknown, RegExp][] = [
     [{ schema: z.any() }, /"schema" is not supported/],
     [{ data: {} }, /must implement Standard Schema/],
     [{ version: 2 }, /upcast: version 2 needs/],
-    [{ upcast: [String] }, /upcast: version 1 needs/],
+    [{ upcast: [String] }, /upcast: .*; set version: 2$/],
+    [{ upcast: [String, String] }, /set version: 3$/],
     [{ version: 0 }, /version: must be/],
     [{ compatibleSince: 2 }, /compatibleSince: must be/],
     [{ orderBy: '/b' }, /orderBy: must be/],

@@ -10,6 +10,7 @@ import {
   type FlotillaClient,
   type InputOf,
   type StateOf,
+  type TagValues,
   type TypedClient,
 } from '../../../src/client/index.js';
 
@@ -71,6 +72,34 @@ export async function commands(client: ClientOf<typeof shop>, id: string): Promi
   client.aggregate({ tags: ['customer:ann'] }, 0, (sum) => sum + 1);
 }
 
+const library = shop.merge(
+  defineEvents({
+    '/copies/{copy}/lent': {
+      data: v.object({ member: v.optional(v.string()) }),
+      tags: ({ params, data }) => (data.member ? { member: data.member } : { copy: params.copy }),
+    },
+    '/copies/{copy}/lost': { tags: () => ({ loss: 1 }) },
+    '/copies/{copy}/added': v.string(),
+  }),
+);
+const loans = { initial: () => 0, evolve: { '/copies/{copy}/lent': (count: number) => count + 1 } };
+
+/** Tag names are checked only if both the definitions and the call spell them out. */
+export function tagNames<Name extends 'copy' | 'member'>(client: FlotillaClient, name: Name, values: TagValues): void {
+  client.typed(library).read({ tags: { customer: 'ann', member: ['ann'], copy: 7, loss: 1 } });
+  client.typed(library).read({ tags: values });
+  client.typed(library).read({ tags: ['other:7'] });
+  library.aggregate({ tags: ['copy', 'member'] }, loans);
+  library.aggregate({ tags: Object.keys(values) }, loans);
+  library.aggregate({ tags: [name] }, loans);
+  client.typed(library.merge(defineEvents({ '/a': { tags: () => values } }))).read({ tags: { other: 7 } });
+  client
+    .typed(defineEvents({ '/a': { tags: () => values }, '/b': { tags: () => ({ b: 1 }) } }))
+    .read({ tags: { a: 7 } });
+  client.typed(defineEvents({ '/a': {} })).read({ tags: { other: 7 } });
+  client.typed(defineEvents({ '/a': v.number() })).read({ tags: { other: 7 } });
+}
+
 /** Each comment holds a part of the error message, which type-errors.long.test.ts checks. */
 export function mistakes(client: ClientOf<typeof shop>, id: string): void {
   // @ts-expect-error "/orders/{id}/payed"
@@ -91,6 +120,14 @@ export function mistakes(client: ClientOf<typeof shop>, id: string): void {
   client.aggregate({ glob: '/stocks/*' }, 0, () => 0);
   // @ts-expect-error 'order' does not exist
   client.aggregate(Order, { order: id });
+  // @ts-expect-error 'custmer' does not exist
+  client.aggregate(Spent, { custmer: id });
+  // @ts-expect-error 'custmer' does not exist
+  client.read({ tags: { custmer: id } });
+  // @ts-expect-error 'custmer' does not exist
+  void client.erase({ tags: { custmer: id } });
+  // @ts-expect-error '"membr"' is not assignable
+  library.aggregate({ tags: ['copy', 'membr'] }, loans);
   // @ts-expect-error no defined template starts with /order/{id}
   shop.aggregate('/order/{id}', { initial: () => 0, evolve: {} });
   // @ts-expect-error '"/stock/{sku}"' is missing
@@ -108,7 +145,8 @@ export function mistakes(client: ClientOf<typeof shop>, id: string): void {
 /** Generic code written for 0.2.0 accepts both forms. */
 export function generic<Schemas extends EventSchemas>(client: FlotillaClient, schemas: Schemas, glob: string): void {
   const events: EventDefinitions<Schemas> = defineEvents(schemas);
-  const follow = <Any extends EventSchemas>(typed: TypedClient<Any>) => typed.read({ glob: '/any/*' });
+  const follow = <Any extends EventSchemas>(typed: TypedClient<Any>) =>
+    typed.read({ glob: '/any/*', tags: { any: 1 } });
   const connect = <Any extends EventSchemas>(given: EventDefinitions<Any>): TypedClient<Any> => client.typed(given);
   follow(client.typed(events));
   follow(client.typed(shop));

@@ -25,6 +25,7 @@ test(
     const node = cluster.node(1);
     assert.equal(await outputOf('../README.md', 'defineEvents', node), 'pack 1 teapot\n');
     assert.equal(await outputOf('guides/aggregates.md', 'stock.change(', node), '0\n');
+    assert.equal(await outputOf('guides/aggregates.md', 'library.change(', node), '2\n');
   }),
 );
 
