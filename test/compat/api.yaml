@@ -1271,6 +1271,8 @@ exports:
   flotilla/client type Decide:
     (): { arg0: generic, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] }
   flotilla/client type Delivery: $Delivery
+  flotilla/client type DerivedTags:
+    Symbol.derivedNames: {}
   flotilla/client type DiagnoseOptions: $DiagnoseOptions
   flotilla/client type EntityScope: $EntityScope
   flotilla/client type EraseOptions: $EraseOptions
@@ -1548,7 +1550,7 @@ exports:
     ():
       [
         { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } },
-        { arg0: {}, returns: { (of): $EventDefinitions, <0>: {}, <1>: "true" } }
+        { arg0: generic, returns: { (of): $EventDefinitions, <0>: { Symbol.derivedNames: {} }, <1>: "true" } }
       ]
   flotilla/client value parseHost:
     (): { arg0: string, arg1?: number, returns: string }
@@ -4761,7 +4763,7 @@ types:
                 ids?: { Array<0>: string },
                 ignoreCase?: boolean,
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
                 types?: { Array<0>: string },
@@ -4801,7 +4803,7 @@ types:
                 orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ],
                 start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ],
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
                 types?: { Array<0>: string },
@@ -4838,7 +4840,7 @@ types:
                 growFilter?: boolean,
                 ignoreCase?: boolean,
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
                 types?: { Array<0>: string },
@@ -4886,7 +4888,7 @@ types:
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 tail?: boolean,
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
@@ -4926,7 +4928,7 @@ types:
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 tail?: boolean,
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
@@ -4993,7 +4995,7 @@ types:
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
-                tags?: [ $TagValues, { Array<0>: string } ],
+                tags?: [ { Array<0>: string }, {} ],
                 templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
                 types?: { Array<0>: string },
