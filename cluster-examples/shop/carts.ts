@@ -8,7 +8,7 @@ import { Product } from './products.js';
 /** A command can use up to 16 aggregates, and a reservation needs one for the order and two for each line. */
 const LINES_MAX = 7;
 
-interface Cart {
+export interface Cart {
   readonly lines: readonly Line[];
   readonly lastOrder?: string;
 }

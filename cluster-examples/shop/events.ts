@@ -62,7 +62,7 @@ export const events = defineEvents({
   '/orders/{id}/refunded': {},
 });
 
-export const { event } = events;
+export const event: typeof events.event = events.event;
 
 export type Line = z.infer<typeof Line>;
 export type NewEvent = InputOf<typeof events>;

@@ -14,7 +14,9 @@ const Item = z.object({ sku: z.string(), quantity: z.number() });
 async function route(shop: Shop, request: IncomingMessage, response: ServerResponse): Promise<unknown> {
   const url = new URL(request.url ?? '/', 'http://localhost');
   const [, resource, id = '', ...rest] = url.pathname.split('/').map(decodeURIComponent);
-  const idempotencyKey = request.headersDistinct['idempotency-key']?.[0];
+  const key = request.headersDistinct['idempotency-key']?.[0];
+  // Keys are shared by all aggregates of a stream, so the path keeps different customers and commands apart.
+  const idempotencyKey = key === undefined ? undefined : `${url.pathname} ${key}`;
   switch (`${request.method} ${[resource, id && ':id', rest[0]].filter(Boolean).join('/')}`) {
     case 'PUT products/:id': {
       const { cents, limitPerCustomer, quantity } = Listing.parse(await json(request));

@@ -50,7 +50,8 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
   }
 
   /**
-   * Creates an event to append, and escapes its parameters. The function also works detached from this object.
+   * Creates an event to append, and escapes its parameters. The function also works detached from this object. To
+   * export it from a project that emits declarations, give it the type `typeof shop.event`.
    * @example
    * shop.event('/orders/{id}/paid', { id }, { by: 'card' });
    */
