@@ -6,7 +6,8 @@ import { type ChangeOptions, Command, type CommandTarget } from './command.js';
 import { positionOf } from './history.js';
 import { HistoryReader } from './history-reader.js';
 import { Load, type Loaded } from './load.js';
-import type { Model } from './model.js';
+import { Fold, type Model } from './model.js';
+import { Snapshots } from './snapshots.js';
 
 const checkChangeOptions = optionsCheck<ChangeOptions>({
   idempotencyKey: 'string',
@@ -24,8 +25,13 @@ export class Aggregate<State, Out, In> {
 
   /** @internal Created by FlotillaClient. */
   constructor(target: CommandTarget<In>, model: Model<State, Out>) {
+    const { context } = target;
+    const untyped = model as Model<unknown, unknown>;
+    const fold = new Fold(untyped, context.stream);
+    const snapshot = untyped.options?.snapshot;
+    const snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, model.form.signature);
     this.target = target;
-    this.reader = new HistoryReader(target.context, model as Model<unknown, unknown>);
+    this.reader = new HistoryReader(context, model.of, fold, snapshots);
   }
 
   /**

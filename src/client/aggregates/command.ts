@@ -150,7 +150,7 @@ export class Command<In> {
       if (decided.length === 0) return { kind: 'declined' };
       inputs = this.target.form.encode(decided);
       events = toNewEvents(inputs, this.delivery && parseEventId(this.delivery.origin.eventId, 'event.id'));
-      for (const { reader } of this.loads) reader.checkNewEvents?.(events);
+      for (const { reader } of this.loads) reader.fold.checkNewEvents(events);
     } catch (error) {
       return { kind: 'failed', error };
     }

@@ -15,11 +15,11 @@ import {
   ReplayedEvent,
   type StoredSnapshot,
 } from './history.js';
-import { Fold, type Model } from './model.js';
+import type { Fold } from './model.js';
 import { checkRetention } from './retention.js';
-import { Scope, type Selector } from './scope.js';
+import { type AggregateScope, Scope, type Selector } from './scope.js';
 import { SnapshotRead } from './snapshot-read.js';
-import { Snapshots } from './snapshots.js';
+import type { Snapshots } from './snapshots.js';
 import { askForSubtrees, noteGeneration, supportsSubtrees } from './subtree-support.js';
 
 export type Reading = Pick<ReadOptions, 'consistency' | 'signal' | 'endAt'>;
@@ -42,15 +42,12 @@ export class HistoryReader<State> {
   readonly scope: Scope;
   readonly fold: Fold<State>;
   readonly snapshots: Snapshots<State> | undefined;
-  readonly checkNewEvents: Model<State, unknown>['checkNewEvents'];
 
-  constructor(context: ClientContext, model: Model<State, unknown>) {
-    const snapshot = model.options?.snapshot;
+  constructor(context: ClientContext, of: AggregateScope, fold: Fold<State>, snapshots: Snapshots<State> | undefined) {
     this.context = context;
-    this.fold = new Fold(model, context.stream);
-    this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, model.form.signature);
-    this.scope = new Scope(model.of);
-    this.checkNewEvents = model.checkNewEvents;
+    this.scope = new Scope(of);
+    this.fold = fold;
+    this.snapshots = snapshots;
   }
 
   /** The selector for the next read. */

@@ -81,6 +81,11 @@ export class Fold<State> {
     return evolve(state, form.decode(event));
   }
 
+  /** Throws if a command must not append these events, because a later fold would not see them. */
+  checkNewEvents(events: readonly NewEvent[]): void {
+    this.model.checkNewEvents?.(events);
+  }
+
   /** Warns if `evolve` has failed to return a state, and returns whether it did return one. */
   check(state: State): boolean {
     const isMissing = state instanceof Promise || (state === undefined && this.model.initial !== undefined);
