@@ -53,7 +53,16 @@ async function staleInstance(cluster: Cluster): Promise<void> {
   await until('the first batch is stalled', () => transactions === 2);
   const { instance = '' } = await projection.info();
   const raw = cluster.node(1).connect();
-  const release = { stream: '', name: 'stale', instance, epoch: 0, commit: undefined, release: true };
+  const release = {
+    stream: '',
+    name: 'stale',
+    instance,
+    epoch: 0,
+    commit: undefined,
+    release: true,
+    failure: undefined,
+    batch: undefined,
+  };
   await raw.unaryOf(proto.ProjectionServiceDefinition, 'updateProjection', release).finally(() => raw.close());
   const successor = database.run(projection);
   await projection.waitFor();

@@ -48,14 +48,12 @@ async function areCompressed(stream: string, node = cluster.node(1)): Promise<bo
 
 async function appendAt(actor: number, stream: string, packed: PackedBody, producer?: proto.ProducerStamp) {
   const raw = cluster.node(actor).connect();
-  const request = { stream, events: [], packed, producer, conditions: [] };
+  const request = { stream, events: [], packed, producer, idempotencyKey: '', conditions: [] };
   return (await raw.unary('append', request, CALL).finally(() => raw.close())).receipt?.firstId;
 }
 
 const bodyOf = (count: number, fill = 'text'): PackedBody =>
-  packBody(
-    Array.from({ length: count, idempotencyKey: '' }, () => ({ namespace: '/a', data: Buffer.alloc(10_000, fill) })),
-  );
+  packBody(Array.from({ length: count }, () => ({ namespace: '/a', data: Buffer.alloc(10_000, fill) })));
 
 before(async () => {
   await cluster.start();

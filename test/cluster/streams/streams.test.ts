@@ -126,13 +126,15 @@ test(
       group: 'billing',
       leaderOnly: false,
       tracksLeases: false,
+      followsChanges: false,
+      consumerName: '',
       packed: false,
       incarnation,
     };
     void member.send({ request: { $case: 'join', value }, credit: 1 });
     await assert.rejects(
       member.receive(() => assert.fail('the consumer has joined')),
-      { code: 'POSITION_MISMATCH', followsChanges: false, consumerName: '' },
+      { code: 'POSITION_MISMATCH' },
     );
   }),
 );

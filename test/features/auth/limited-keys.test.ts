@@ -81,6 +81,8 @@ test('a restricted API key stays within its permissions', async (context) => {
         group: 'workers',
         leaderOnly: false,
         tracksLeases: false,
+        followsChanges: false,
+        consumerName: '',
         packed: false,
         incarnation: '',
       };
@@ -107,8 +109,6 @@ test('a restricted API key stays within its permissions', async (context) => {
         value: failureToProto(
           new FlotillaError('PERMISSION_DENIED', 'API key worker lacks the append permission in stream "jobs"'),
         ),
-        followsChanges: false,
-        consumerName: '',
       });
       client.close();
     },

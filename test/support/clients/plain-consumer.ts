@@ -51,15 +51,19 @@ export class PlainConsumer {
       const call = this.client.duplex('consume');
       this.call = call;
       const { stream = '', group } = this.options;
-      const join = { stream, group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' };
-      void call.send({ request: { $case: 'join', value: join }, credit: 0 });
-      // Credit can be granted without waiting for the join response.
-      void call.send({
-        request: undefined,
-        credit: this.options.credit ?? 100,
+      const join = {
+        stream,
+        group,
+        leaderOnly: false,
+        tracksLeases: false,
         followsChanges: false,
         consumerName: '',
-      });
+        packed: false,
+        incarnation: '',
+      };
+      void call.send({ request: { $case: 'join', value: join }, credit: 0 });
+      // Credit can be granted without waiting for the join response.
+      void call.send({ request: undefined, credit: this.options.credit ?? 100 });
       try {
         await call.receive(({ response }) => this.take(call, response));
       } catch (error) {
