@@ -7,7 +7,6 @@ import { positionOf } from './history.js';
 import { HistoryReader } from './history-reader.js';
 import { Load, type Loaded } from './load.js';
 import { Fold, type Model } from './model.js';
-import { Snapshots } from './snapshots.js';
 
 const checkChangeOptions = optionsCheck<ChangeOptions>({
   idempotencyKey: 'string',
@@ -26,12 +25,8 @@ export class Aggregate<State, Out, In> {
   /** @internal Created by FlotillaClient. */
   constructor(target: CommandTarget<In>, model: Model<State, Out>) {
     const { context } = target;
-    const untyped = model as Model<unknown, unknown>;
-    const fold = new Fold(untyped, context.stream);
-    const snapshot = untyped.options?.snapshot;
-    const snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, model.form.signature);
     this.target = target;
-    this.reader = new HistoryReader(context, model.of, fold, snapshots);
+    this.reader = new HistoryReader(context, new Fold(model as Model<unknown, unknown>, context.stream));
   }
 
   /**

@@ -17,9 +17,9 @@ import {
 } from './history.js';
 import type { Fold } from './model.js';
 import { checkRetention } from './retention.js';
-import { type AggregateScope, Scope, type Selector } from './scope.js';
+import { Scope, type Selector } from './scope.js';
 import { SnapshotRead } from './snapshot-read.js';
-import type { Snapshots } from './snapshots.js';
+import { Snapshots } from './snapshots.js';
 import { askForSubtrees, noteGeneration, supportsSubtrees } from './subtree-support.js';
 
 export type Reading = Pick<ReadOptions, 'consistency' | 'signal' | 'endAt'>;
@@ -43,11 +43,13 @@ export class HistoryReader<State> {
   readonly fold: Fold<State>;
   readonly snapshots: Snapshots<State> | undefined;
 
-  constructor(context: ClientContext, of: AggregateScope, fold: Fold<State>, snapshots: Snapshots<State> | undefined) {
+  constructor(context: ClientContext, fold: Fold<State>) {
+    const { of, form, options } = fold.model;
+    const snapshot = options?.snapshot;
     this.context = context;
-    this.scope = new Scope(of);
     this.fold = fold;
-    this.snapshots = snapshots;
+    this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, form.signature);
+    this.scope = new Scope(of);
   }
 
   /** The selector for the next read. */

@@ -57,7 +57,7 @@ const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must
 /** Runs the application's `initial` and `evolve`. */
 export class Fold<State> {
   readonly history: AggregateOptions['history'];
-  private readonly model: Model<State, unknown>;
+  readonly model: Model<State, unknown>;
   private readonly ignoresUnknown: boolean;
 
   constructor(model: Model<State, unknown>, stream: string) {
