@@ -53,7 +53,9 @@ const OWNERS = {
   'classic-level': 'src/storage',
   '@node-rs/crc32': 'src/storage',
   koffi: '(src/platform|src/node)',
-  snappyjs: '(src/storage|src/stream)',
+  snappy: 'src/stream',
+  // Unlike the native decoder, it returns the intact start of a truncated block, which salvage needs.
+  snappyjs: 'src/storage',
   msgpackr: 'src/wire',
   '@bufbuild/protobuf': 'src/wire',
   '@peculiar/asn1-schema': 'src/security',

@@ -37,7 +37,7 @@ export async function bundleCommand(root) {
     platform: 'node',
     target: 'node20.19',
     supported: { 'dynamic-import': false },
-    external: ['classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'tinypool'],
+    external: ['classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'snappy', 'tinypool'],
     define: { 'import.meta.url': JSON.stringify(pathToFileURL(join(root, 'dist/bin/main.js'))) },
     plugins: [originalDirectories],
   });

@@ -1,5 +1,6 @@
 /** Concurrency tools: semaphores, serial queues, coalesced tasks, time slicing and timeouts. */
 
+export { andThen } from './and-then.js';
 export { CallScheduler } from './call-scheduler.js';
 export { CoalescedTask } from './coalesced-task.js';
 export { systemLoop } from './event-loop.js';

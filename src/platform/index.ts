@@ -6,3 +6,4 @@ export * from './fsync.js';
 export * from './kernel-lock.js';
 export * from './processes.js';
 export * from './system.js';
+export * from './threads.js';

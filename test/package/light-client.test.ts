@@ -46,7 +46,7 @@ test('the light client installs no native code and at most 15 MB', async (t) => 
     files.filter((path) => /\.(node|gyp|wasm)$/.test(path)),
     [],
   );
-  for (const name of ['koffi', 'classic-level', 'msgpackr-extract', '@node-rs'])
+  for (const name of ['koffi', 'classic-level', 'msgpackr-extract', '@node-rs', 'snappy'])
     assert.ok(!existsSync(join(modules, name)), name);
   assert.match(readFileSync(join(modules, 'flotilla-client/NOTICE'), 'utf8'), /^@grpc\/grpc-js \d/m);
   const bytes = 1024 * Number.parseInt((await run('du', ['-sk', modules])).stdout, 10);

@@ -16,7 +16,10 @@ export interface MergeResponse {
 
 const WORKER = import.meta.url.endsWith('.ts') ? './merge-worker.ts' : './merge-worker.js';
 
-/** Concurrent merges share a thread, because each thread takes about 40 MB. It exits after the last one. */
+/** How long the thread waits for another merge. Compiling its code again would cost as much as a typical merge. */
+const IDLE_MS = 20_000;
+
+/** Concurrent merges share a thread, because each thread takes about 40 MB. */
 class MergeThread {
   /** Whether the thread has ended or is about to. */
   isClosed = false;
@@ -25,6 +28,7 @@ class MergeThread {
   });
   private readonly running = new Map<number, (outcome: MergeOutcome) => void>();
   private lastId = 0;
+  private idleTimer: NodeJS.Timeout | undefined;
 
   constructor() {
     this.worker.on('message', ({ id, outcome }: MergeResponse) => this.running.get(id)?.(outcome));
@@ -33,6 +37,8 @@ class MergeThread {
   }
 
   async merge(directory: string, job: MergeJob, signal: AbortSignal): Promise<MergeOutcome> {
+    clearTimeout(this.idleTimer);
+    this.worker.ref();
     const id = ++this.lastId;
     const stop = (): void => this.send({ kind: 'stop', id });
     signal.addEventListener('abort', stop);
@@ -42,9 +48,17 @@ class MergeThread {
     });
     signal.removeEventListener('abort', stop);
     this.running.delete(id);
-    this.isClosed ||= this.running.size === 0;
-    if (this.isClosed) await this.worker.terminate();
+    if (this.isClosed) await this.close();
+    else if (this.running.size === 0) {
+      this.worker.unref();
+      this.idleTimer = setTimeout(() => void this.close(), IDLE_MS).unref();
+    }
     return outcome;
+  }
+
+  private async close(): Promise<void> {
+    this.isClosed = true;
+    await this.worker.terminate();
   }
 
   private send(request: MergeRequest): void {

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import type { TimeSlices } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
+import { lowerThreadPriority } from '../../platform/index.js';
 import { IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
 import { nodeFiles } from '../disk/index.js';
 import { StoredIndexFolder } from './index-folder.js';
@@ -62,6 +63,8 @@ async function merge(id: number, directory: string, job: MergeJob): Promise<void
   running.delete(id);
   parentPort?.postMessage({ id, outcome } satisfies MergeResponse);
 }
+
+lowerThreadPriority();
 
 parentPort?.on('message', (request: MergeRequest) => {
   const slices = running.get(request.id);

@@ -9,6 +9,9 @@ const BLOCK_OVERHEAD_BYTES = 300;
  */
 const BLOCK_BYTES_MAX = 64 * 1024;
 
+/** The number of recently read leaves that are remembered. */
+const SEEN_LEAVES = 1024;
+
 interface Place {
   readonly cached: Map<number, Block>;
   readonly offset: number;
@@ -42,12 +45,14 @@ class BlockQueue {
 
 /**
  * The cached blocks of all runs on a node. Leaves have a separate limit, so that they cannot evict the inner blocks
- * that every lookup needs. Cached leaves mainly speed up the conditional append that follows the load of an aggregate.
- * Other reads rely on the operating system's page cache.
+ * that every lookup needs. A leaf is cached only if it is read twice in a short time. Random reads rely on the
+ * operating system's page cache, because garbage collecting an evicted leaf costs more than reading it.
  */
 export class BlockQueues implements BlockCache {
   private readonly inner = new BlockQueue();
   private readonly leaves = new BlockQueue();
+  /** A hash table of the offsets of recently read leaves. */
+  private readonly seen = new Int32Array(SEEN_LEAVES);
 
   get bytes(): number {
     return this.inner.bytes + this.leaves.bytes;
@@ -55,7 +60,15 @@ export class BlockQueues implements BlockCache {
 
   keep(cached: Map<number, Block>, offset: number, block: Block, isLeaf: boolean): void {
     if (!isLeaf) this.inner.add(block, { cached, offset }, LIMITS.indexCacheBytes);
-    else if (sizeOf(block) <= BLOCK_BYTES_MAX) this.leaves.add(block, { cached, offset }, LIMITS.indexLeafCacheBytes);
+    else if (this.isRepeated(offset) && sizeOf(block) <= BLOCK_BYTES_MAX)
+      this.leaves.add(block, { cached, offset }, LIMITS.indexLeafCacheBytes);
+  }
+
+  private isRepeated(offset: number): boolean {
+    const slot = (Math.imul(offset, 0x9e3779b1) >>> 16) % SEEN_LEAVES;
+    const previous = this.seen[slot];
+    this.seen[slot] = offset;
+    return previous === this.seen[slot];
   }
 
   /** Evicts all blocks of one run. */

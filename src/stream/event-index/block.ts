@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
-import { compress, uncompress } from 'snappyjs';
+import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf } from '../../base/index.js';
-import { compareKeyAt, keyAt, keyEnd } from './entries.js';
+import { compareKeyAt, keyAt, keyEnd, lowerBound, type SortedEntries } from './entries.js';
 import { IndexFault } from './folder.js';
 
 /*
@@ -20,6 +20,9 @@ export const CHECKSUM_BYTES = 4;
 const ENCODINGS = { plain: 0, snappy: 1 } as const;
 /** A block stays uncompressed unless it shrinks to this fraction of its size. */
 const COMPRESSED_SHARE = 7 / 8;
+
+/** An external buffer is freed only in a later event loop iteration, and costs more than copying a block. */
+const SNAPPY_OPTIONS = { copyOutputData: true };
 
 /** Appends the checksum of everything that was written from `start` on. */
 export function appendChecksum(sink: ByteSink, start: number, seed: number): void {
@@ -45,7 +48,7 @@ export interface Row {
   readonly end: number;
 }
 
-export class Block {
+export class Block implements SortedEntries {
   readonly bytes: Buffer;
   readonly rows: number;
   /** The block as it is stored, without its checksum. Only set during a sequential read of all leaves of a run. */
@@ -66,8 +69,7 @@ export class Block {
     const content = bytes.subarray(0, -1);
     if (bytes.at(-1) === ENCODINGS.plain) return new Block(content);
     try {
-      const plain = uncompress(content);
-      return new Block(Buffer.from(plain.buffer, plain.byteOffset, plain.byteLength));
+      return new Block(uncompressSync(content, SNAPPY_OPTIONS) as Buffer);
     } catch (cause) {
       throw new IndexFault('corrupt', `cannot decompress a block of ${file}: ${messageOf(cause)}`, { cause });
     }
@@ -83,7 +85,7 @@ export class Block {
   }
 
   row(row: number): Row {
-    const source = this.afterKey(row);
+    const source = new ByteSource(this.bytes, keyEnd(this.bytes, this.startOf(row)));
     const index = source.varint();
     const offset = source.varint();
     const count = source.varint();
@@ -98,22 +100,14 @@ export class Block {
 
   /** The first row at or after a key and log index, or `rows` if there is none. */
   lowerBound(key: string, index: number): number {
-    let low = 0;
-    let high = this.rows;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const order = this.compareKey(middle, key) || this.afterKey(middle).varint() - index;
-      if (order < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return lowerBound(this, key, index);
   }
 
-  private afterKey(row: number): ByteSource {
-    return new ByteSource(this.bytes, keyEnd(this.bytes, this.startOf(row)));
+  logIndexOf(entry: number): number {
+    return new ByteSource(this.bytes, keyEnd(this.bytes, entry)).varint();
   }
 
-  private startOf(row: number): number {
+  startOf(row: number): number {
     return this.uint16(this.trailer + 2 * row);
   }
 
@@ -154,7 +148,7 @@ export class BlockBuilder {
     sink.uint16(nextKey.length);
     sink.uint16(starts.length);
     const plain = sink.bytes;
-    const compressed = mayCompress ? compress(Buffer.from(plain.buffer, 0, plain.byteLength)) : plain;
+    const compressed = mayCompress ? compressSync(plain, SNAPPY_OPTIONS) : plain;
     const content = compressed.byteLength <= COMPRESSED_SHARE * plain.byteLength ? compressed : plain;
     const start = target.byteLength;
     target.append(content, 0, content.byteLength);

@@ -13,16 +13,57 @@ export function keyAt(bytes: Buffer, entry: number): string {
   return bytes.toString('latin1', entry + 2, keyEnd(bytes, entry));
 }
 
-/** Negative if the entry's key is less than `key`, and 0 if they are equal. */
-export function compareKeyAt(bytes: Uint8Array, entry: number, key: string): number {
+/** The length of the common prefix of an entry's key and `key`, which is known to be at least `known`. */
+function sharedLength(bytes: Uint8Array, entry: number, key: string, known: number): number {
   const start = entry + 2;
-  const length = keyEnd(bytes, entry) - start;
-  const shared = Math.min(length, key.length);
-  for (let at = 0; at < shared; at++) {
-    const difference = (bytes[start + at] ?? 0) - key.charCodeAt(at);
-    if (difference !== 0) return difference;
+  const end = Math.min(keyEnd(bytes, entry) - start, key.length);
+  let at = known;
+  while (at < end && bytes[start + at] === key.charCodeAt(at)) at++;
+  return at;
+}
+
+/** Negative if the entry's key is less than `key`, and 0 if they are equal. */
+export function compareKeyAt(
+  bytes: Uint8Array,
+  entry: number,
+  key: string,
+  shared = sharedLength(bytes, entry, key, 0),
+): number {
+  const length = keyEnd(bytes, entry) - entry - 2;
+  if (shared === length || shared === key.length) return length - key.length;
+  return (bytes[entry + 2 + shared] ?? 0) - key.charCodeAt(shared);
+}
+
+/** Sorted entries. Those with equal keys are ordered by log index. */
+export interface SortedEntries {
+  readonly bytes: Uint8Array;
+  readonly rows: number;
+  startOf(row: number): number;
+  logIndexOf(entry: number): number;
+}
+
+/** The first row at or after a key and log index, or `rows` if there is none. */
+export function lowerBound(sorted: SortedEntries, key: string, index: number): number {
+  const { bytes } = sorted;
+  let low = 0;
+  let high = sorted.rows;
+  // The rows between two probes match at least as much of the key as both probes, so those bytes are skipped.
+  let lowShared = 0;
+  let highShared = 0;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const entry = sorted.startOf(middle);
+    const shared = sharedLength(bytes, entry, key, Math.min(lowShared, highShared));
+    const order = compareKeyAt(bytes, entry, key, shared);
+    if (order < 0 || (order === 0 && index > 0 && sorted.logIndexOf(entry) < index)) {
+      low = middle + 1;
+      lowShared = shared;
+    } else {
+      high = middle;
+      highShared = shared;
+    }
   }
-  return length - key.length;
+  return low;
 }
 
 /**

@@ -149,7 +149,10 @@ export class EventIndex implements BudgetUser {
    * Runs a query, after indexing the applied records up to `through` unless that would take too long. The caller must
    * scan the log after `tree.tail`, or the whole log if the result is undefined. The query may run more than once.
    */
-  async query<Result>(through: number, run: (tree: IndexTree) => Promise<Result>): Promise<Result | undefined> {
+  async query<Result>(
+    through: number,
+    run: (tree: IndexTree) => Result | Promise<Result>,
+  ): Promise<Result | undefined> {
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
       this.usedMs = this.options.clock.nowMs();
@@ -158,7 +161,8 @@ export class EventIndex implements BudgetUser {
       if (tree === undefined) return undefined;
       const { version } = tree;
       try {
-        return await run(tree);
+        const result = run(tree);
+        return result instanceof Promise ? await result : result;
       } catch (error) {
         if (error instanceof FlotillaError) throw error;
         if (tree !== this.tree || version !== tree.version) continue;

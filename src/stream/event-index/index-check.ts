@@ -31,7 +31,7 @@ export async function findIndexFault(files: IndexReader, index: CheckedIndex): P
     const continues = covered === undefined ? run.after <= index.removedThrough() : run.after === covered;
     if (run.header.incarnation !== index.incarnation || (known === undefined && !continues)) continue;
     covered = run.tail.index;
-    const fault = await faultIn(run.name, () => checkRun(run));
+    const fault = await faultIn(run.name, () => run.verify());
     if (fault !== undefined) return fault;
   }
   return undefined;
@@ -45,9 +45,4 @@ async function faultOf(check: () => Promise<unknown>): Promise<string | undefine
     if (error instanceof IndexFault && error.kind === 'corrupt') return error.message;
     throw error;
   }
-}
-
-/** Reading a block verifies it. */
-async function checkRun(run: Run): Promise<void> {
-  for await (const _ of run.leaves());
 }

@@ -35,8 +35,13 @@ export function keyOf(text: string): string {
   return NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
 }
 
+/** A load converts the same key for each of its postings. */
+let lastAsciiKey = '';
+
 export function textOf(key: string): string {
-  return NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
+  if (key !== lastAsciiKey && NOT_ASCII.test(key)) return Buffer.from(key, 'latin1').toString();
+  lastAsciiKey = key;
+  return key;
 }
 
 /**
@@ -124,7 +129,8 @@ export interface KeyRange {
 /** Disjoint ranges, in ascending order, that hold every namespace that the filter can match. */
 export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
   const all = names?.map((name) => exactRange(keyOf(name))) ?? prefixes.map(prefixRange);
-  all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
+  if (all.some(({ from }, at) => at > 0 && from <= (all[at - 1]?.from ?? '')))
+    all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
   const ranges: KeyRange[] = [];
   // Prefix ranges are nested or disjoint, so a range that starts inside another also ends inside it.
   for (const range of all) if (range.from >= (ranges.at(-1)?.end ?? FIRST_NAMESPACE)) ranges.push(range);

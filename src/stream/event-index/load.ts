@@ -1,9 +1,10 @@
-import { matchesQuery, type Query } from '../../event/index.js';
+import { ANY_NAMESPACE, matchesQuery, type Query } from '../../event/index.js';
 import { type EventRow, eventOfRow } from '../../wire/index.js';
 import { UNSLICED } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
+import { KEY_KINDS } from './keys.js';
 import { copiesOf } from './point-lookup.js';
-import { FORMS, type Span } from './posting.js';
+import { FORMS, type Posting, type Span } from './posting.js';
 import { PostingWindow } from './posting-window.js';
 import { planOf } from './query-plan.js';
 
@@ -33,21 +34,33 @@ export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms):
   const window = await PostingWindow.collect(tree.parts, search, { from, to }, limits);
   if (window?.span.from !== from) return undefined;
   const rows: EventRow[] = [];
+  const matches = rowTestOf(query);
   let [bytes, ids] = [0, 0];
   for (const posting of window.postings.reverse()) {
     if (posting.form === FORMS.ids) ids += posting.count;
     if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
     const copies = copiesOf(tree, posting);
     for (const row of copies instanceof Promise ? await copies : copies) {
-      // If the query has no items (tag or type terms), the keys are namespaces that already match, so the event needs
-      // no test.
-      if (row.counter <= afterCounter || (query.items !== undefined && !matchesQuery(query, eventOfRow(row)))) continue;
+      if (row.counter <= afterCounter || !matches(row, posting)) continue;
       rows.push(row);
       bytes += row.end - row.start + row.namespace.length;
     }
     if (bytes > maxBytes) return undefined;
   }
   return inOrder(rows);
+}
+
+/** Returns a test for the rows found under a query's keys. It decodes a row only if its key does not prove a match. */
+function rowTestOf(query: Query): (row: EventRow, posting: Posting) => boolean {
+  const { items, namespaces } = query;
+  if (items === undefined) return () => true;
+  const areSingleTags = items.every(
+    (item) => item.tags.length === 1 && item.types.length === 0 && item.namespaces === ANY_NAMESPACE,
+  );
+  return (row, { key }) =>
+    areSingleTags && key.charCodeAt(0) === KEY_KINDS.tag
+      ? namespaces.matches(row.namespace)
+      : matchesQuery(query, eventOfRow(row));
 }
 
 /** Sorts rows by counter, and drops the duplicates that were found under several keys. */

@@ -1,13 +1,15 @@
-import { assert, ByteSink, ByteSource, firstWhere, type Work } from '../../base/index.js';
+import { assert, ByteSink, ByteSource, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
-import { compareKeyAt, keyAt, keyEnd, sortEntries } from './entries.js';
+import { compareKeyAt, keyAt, keyEnd, lowerBound, sortEntries } from './entries.js';
 import { addIdempotencyKeys } from './idempotency-keys.js';
+import { UNLISTED_TAGS } from './keys.js';
 import {
   type IndexPart,
   type KeyCursor,
   type KeySummary,
   type PostingSink,
   type PostingVisitor,
+  postingExtent,
   readPosting,
   type Span,
   writeRecordPosting,
@@ -35,6 +37,7 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   purgedThrough: number;
   /** The size of the records that the table covers. */
   logBytes = 0;
+  hasUnlistedTags = false;
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
   private readonly entries = new ByteSink();
   private readonly postings = new ByteSink();
@@ -74,6 +77,7 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
 
   open(key: string): ByteSink {
     const { entries, postings } = this;
+    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
     this.offsets.push(entries.byteLength);
     entries.uint16(key.length);
     entries.latin1(key);
@@ -88,9 +92,9 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
     for (const entry of entries) {
       const key = keyAt(bytes, entry);
       const start = this.postingStart(entry);
-      const { index, count, end } = readPosting(key, postingBytes, start);
-      writer.add(key, postingBytes, { index, count, start, end });
-      written += ENTRY_OVERHEAD_BYTES + end - start;
+      const extent = postingExtent(postingBytes, start);
+      writer.add(key, postingBytes, extent);
+      written += ENTRY_OVERHEAD_BYTES + extent.end - start;
       if (written < WRITTEN_BYTES_AT_ONCE) continue;
       written = 0;
       yield;
@@ -139,11 +143,12 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
 
   /** The position of the first entry at or after a key and log index. */
   private lowerBound(group: Uint32Array, key: string, index: number): number {
-    const orderOf = (entry: number): number =>
-      compareKeyAt(this.bytes, entry, key) ||
-      new ByteSource(this.postingBytes, this.postingStart(entry)).varint() - index;
-    return firstWhere(group, (entry) => orderOf(entry) >= 0);
+    const startOf = (row: number): number => group[row] ?? 0;
+    return lowerBound({ bytes: this.bytes, rows: group.length, startOf, logIndexOf: this.logIndexOf }, key, index);
   }
+
+  private readonly logIndexOf = (entry: number): number =>
+    new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
 
   private get sorted(): readonly Uint32Array[] {
     return this.sortedCount === this.offsets.length ? this.groups : this.sort(GROUP_RATIO);

@@ -5,12 +5,14 @@ import type { Block, Row } from './block.js';
 import type { IndexFolder, MergeJob } from './folder.js';
 import { type Posting, readPosting } from './posting.js';
 import { purged } from './purge.js';
-import { Run } from './run.js';
+import { Run, type StoredLeaf } from './run.js';
 import { RunWriter } from './run-writer.js';
 
 interface Input {
   readonly run: Run;
-  readonly leaves: AsyncIterator<Block, void>;
+  readonly chunks: AsyncIterator<StoredLeaf[], void>;
+  /** The remaining leaves of the current chunk. */
+  readonly leaves: Iterator<Block, void>;
   leaf: Block;
   at: number;
   key: string;
@@ -38,10 +40,10 @@ export async function mergeRuns(
 
 async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
   const inputs: Input[] = [];
-  for (const run of runs) inputs.push(...(await nextLeaf({ run, leaves: run.leaves() })));
+  for (const run of runs) inputs.push(...(await nextChunk({ run, chunks: run.leafChunks() })));
   while (inputs.length > 0) {
     const exhausted = copyRows(inputs, writer, job);
-    inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextLeaf(exhausted)));
+    if (!enterNextLeaf(exhausted)) inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextChunk(exhausted)));
     if (turns.isDue) await turns.next();
   }
 }
@@ -77,9 +79,20 @@ function keepsAll(leaf: Block, job: MergeJob): boolean {
   return true;
 }
 
-async function nextLeaf({ run, leaves }: Pick<Input, 'run' | 'leaves'>): Promise<[Input] | []> {
-  const { done, value: leaf } = await leaves.next();
-  return done === true ? [] : [{ run, leaves, leaf, at: 0, key: leaf.key(0) }];
+async function nextChunk({ run, chunks }: Pick<Input, 'run' | 'chunks'>): Promise<[Input] | []> {
+  const leaves = run.leavesIn((await chunks.next()).value ?? []);
+  const { done, value: leaf } = leaves.next();
+  return done === true ? [] : [{ run, chunks, leaves, leaf, at: 0, key: leaf.key(0) }];
+}
+
+/** Returns false at the end of the input's chunk. */
+function enterNextLeaf(input: Input): boolean {
+  const { done, value: leaf } = input.leaves.next();
+  if (done === true) return false;
+  input.leaf = leaf;
+  input.at = 0;
+  input.key = leaf.key(0);
+  return true;
 }
 
 /** Copies rows in order until an input reaches the end of its leaf, and returns that input. */

@@ -1,7 +1,8 @@
+import { andThen } from '../../async/index.js';
 import { type EventRow, splitRows } from '../../wire/index.js';
 import { IndexFault } from './folder.js';
 import { namespaceKeyIn } from './id-pages.js';
-import { counterIn, counterKey, isNamespaceKey, KEY_KINDS, textOf } from './keys.js';
+import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from './keys.js';
 import { FORMS, firstPosting, type IndexPart, idsOf, type Posting, WHOLE_LOG } from './posting.js';
 
 interface Parts {
@@ -9,21 +10,28 @@ interface Parts {
   readonly parts: readonly IndexPart[];
 }
 
+/** A promise only if the lookup must wait for the disk. */
+type Found<Value> = Value | undefined | Promise<Value | undefined>;
+
 /** The page with an event's record and actor, or undefined if the index does not cover it. */
-export async function pageOf(tree: Parts, counter: number): Promise<Posting | undefined> {
+export function pageOf(tree: Parts, counter: number): Found<Posting> {
   const cursor = partOf(tree, counter)?.cursor();
-  const key = await cursor?.seek(counterKey(KEY_KINDS.record, counter));
-  if (cursor === undefined || key === undefined || counterIn(KEY_KINDS.record, key) === undefined) return undefined;
-  const page = await firstPosting(cursor, key, WHOLE_LOG);
-  return page !== undefined && page.first <= counter ? page : undefined;
+  if (cursor === undefined) return undefined;
+  const page = andThen(cursor.seek(counterKey(KEY_KINDS.record, counter)), (key) =>
+    key?.charCodeAt(0) === KEY_KINDS.record ? firstPosting(cursor, key, WHOLE_LOG) : undefined,
+  );
+  return andThen(page, (found) => (found !== undefined && found.first <= counter ? found : undefined));
 }
 
 /** The copy of an event of a page, or undefined if the event is only in the log. */
-export async function copyOf(tree: Parts, page: Posting, counter: number): Promise<EventRow | undefined> {
+export function copyOf(tree: Parts, page: Posting, counter: number): Found<EventRow> {
   const key = namespaceKeyIn(page, counter);
   const cursor = partOf(tree, counter)?.cursor();
   if (key === undefined || cursor === undefined) return undefined;
-  const posting = await firstPosting(cursor, key, { from: page.index, to: page.index });
+  return andThen(firstPosting(cursor, key, { from: page.index, to: page.index }), (posting) => rowOf(posting, counter));
+}
+
+function rowOf(posting: Posting | undefined, counter: number): EventRow | undefined {
   const row = posting?.form === FORMS.rows ? rowsIn(posting).find((each) => each.counter === counter) : undefined;
   if (row === undefined) return undefined;
   // Copied, so that a slow reader does not retain a whole memory table.

@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../async/index.js';
 import { keyAfter, textOf } from './keys.js';
 import { FORMS, type IndexPart, type KeyCursor, type Posting, type Span } from './posting.js';
-import { cheapestOf, type KeySet, type QueryPlan } from './query-plan.js';
+import { cheapestOf, type KeySet, type QueryPlan, UNLISTED_CHOICE } from './query-plan.js';
 
 export interface WindowQuery {
   readonly plan: QueryPlan;
@@ -62,8 +62,15 @@ export class PostingWindow {
     for (const part of query.backwards ? parts.toReversed() : parts) {
       if (part.after >= window.span.to || part.tail.index < window.span.from) continue;
       if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) continue;
-      if (!(await window.addPart(part.cursor()))) window.endBefore(query.backwards ? part.tail.index : part.after + 1);
-      else if (window.exceeds(1)) window.trim();
+      const cursor = part.cursor();
+      for (const sets of query.plan.choices) {
+        if (sets === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
+        const set = sets.length === 1 ? sets[0] : await cheapestOf(sets, cursor, window.span, limits.keys);
+        if (set === undefined || (await window.addKeys(cursor, set))) continue;
+        window.endBefore(query.backwards ? part.tail.index : part.after + 1);
+        break;
+      }
+      if (window.exceeds(1)) window.trim();
     }
     window.trim();
     return window.span.from <= window.span.to ? window : undefined;
@@ -85,14 +92,6 @@ export class PostingWindow {
       start = end;
     }
     this.firstView = postings.length;
-  }
-
-  private async addPart(cursor: KeyCursor): Promise<boolean> {
-    for (const sets of this.query.plan.choices) {
-      const set = sets.length === 1 ? sets[0] : await cheapestOf(sets, cursor, this.span, this.limits.keys);
-      if (set !== undefined && !(await this.addKeys(cursor, set))) return false;
-    }
-    return true;
   }
 
   private async addKeys(cursor: KeyCursor, { ranges, namespaces }: KeySet): Promise<boolean> {
@@ -140,8 +139,10 @@ export class PostingWindow {
   /** Sorts the postings, and drops whole records from the far end until they fit. */
   private trim(): void {
     const { postings, limits } = this;
+    if (postings.length === 0) return;
     const step = this.query.backwards ? -1 : 1;
-    postings.sort((left, right) => step * (left.index - right.index));
+    if (postings.some(({ index }, at) => at > 0 && step * (index - (postings[at - 1]?.index ?? 0)) < 0))
+      postings.sort((left, right) => step * (left.index - right.index));
     let fitting = 0;
     for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
       bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);

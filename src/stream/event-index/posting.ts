@@ -1,3 +1,4 @@
+import { andThen } from '../../async/index.js';
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { type LogTail, rowBounds } from '../../wire/index.js';
 
@@ -146,6 +147,16 @@ export function readPosting(key: string, bytes: Buffer, position: number): Posti
   return { key, index, count, first, last, firstActor, lastActor, form, bytes, start, end: start + length };
 }
 
+/** Locates the whole encoding of the posting at `start`, without reading its payload. */
+export function postingExtent(bytes: Buffer, start: number): Pick<Posting, 'index' | 'count' | 'start' | 'end'> {
+  const source = new ByteSource(bytes, start);
+  const index = source.varint();
+  const count = source.varint();
+  const size = source.varint();
+  const end = size % 4 === FORMS.rows ? source.position + (size >>> 2) : readPosting('', bytes, start).end;
+  return { index, count, start, end };
+}
+
 /** The log records `from` to `to`, inclusive. */
 export interface Span {
   readonly from: number;
@@ -185,20 +196,22 @@ export interface Coverage {
 
 /** A memory table or a run. */
 export interface IndexPart extends Coverage {
+  /** False if the part certainly lacks the key `UNLISTED_TAGS`, which saves every query by tag a lookup. */
+  readonly hasUnlistedTags: boolean;
   cursor(): KeyCursor;
 }
 
 /** The oldest posting of a key in a span, or the newest if `backwards` is set. */
-export async function firstPosting(
+export function firstPosting(
   cursor: KeyCursor,
   key: string,
   span: Span,
   backwards = false,
-): Promise<Posting | undefined> {
+): Posting | undefined | Promise<Posting | undefined> {
   let found: Posting | undefined;
-  await cursor.visit(key, span, backwards, (posting) => {
+  const visiting = cursor.visit(key, span, backwards, (posting) => {
     found = posting;
     return false;
   });
-  return found;
+  return andThen(visiting, () => found);
 }

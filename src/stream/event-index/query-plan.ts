@@ -28,11 +28,13 @@ export interface QueryPlan {
   readonly isWide: boolean;
 }
 
+export const UNLISTED_CHOICE: readonly KeySet[] = [{ ranges: [exactRange(UNLISTED_TAGS)] }];
+
 export function planOf({ namespaces, items }: Query): QueryPlan {
-  const choices = items?.map((item) => keySetsOf(item, namespaces)) ?? [[namespaceKeys(namespaces)]];
+  const choices: (readonly KeySet[])[] = items?.map((item) => keySetsOf(item, namespaces)) ?? [[namespaceKeys(namespaces)]];
   if (choices.some(([first]) => first?.namespaces !== undefined && spansAll(first.namespaces)))
     return { choices: [[namespaceKeys(namespaces)]], isWide: true };
-  if (items?.some(({ tags }) => tags.length > 0)) choices.push([{ ranges: [exactRange(UNLISTED_TAGS)] }]);
+  if (items?.some(({ tags }) => tags.length > 0)) choices.push(UNLISTED_CHOICE);
   return { choices, isWide: false };
 }
 

@@ -1,7 +1,7 @@
 import { ByteSink } from '../../base/index.js';
 import { appendChecksum, type Block, BlockBuilder, type Row } from './block.js';
 import type { IndexOutput } from './folder.js';
-import { areRelated, holdsCopies } from './keys.js';
+import { areRelated, holdsCopies, UNLISTED_TAGS } from './keys.js';
 import { blockSeed, encodeHeader, HEADER_BYTES, type RunCoverage } from './run.js';
 
 /** A key with more postings than fit here continues in another row. */
@@ -27,6 +27,7 @@ export class RunWriter {
   private readonly unwritten = new ByteSink();
   private writtenBytes = HEADER_BYTES;
   private plainBytes = HEADER_BYTES;
+  private hasUnlistedTags = false;
   private readonly row = { key: '', index: 0, eventsBefore: 0, count: 0, postings: new ByteSink() };
 
   constructor(output: IndexOutput, coverage: RunCoverage, compresses: boolean) {
@@ -69,6 +70,7 @@ export class RunWriter {
     this.plainBytes += leaf.bytes.byteLength;
     const last = leaf.row(leaf.rows - 1);
     row.key = leaf.key(leaf.rows - 1);
+    if (firstKey <= UNLISTED_TAGS && UNLISTED_TAGS <= row.key) this.hasUnlistedTags = true;
     row.eventsBefore = last.offset + last.count;
     row.count = 0;
     this.addChild(1, row.key, last.index, offset);
@@ -81,8 +83,8 @@ export class RunWriter {
     for (; height < this.levels.length - 1; height++) if (this.builder(height).rows > 0) this.finishChild(height);
     const rootOffset = this.finishBlock(height);
     this.write();
-    const { writtenBytes: bytes, plainBytes } = this;
-    this.output.write(encodeHeader({ ...this.coverage, height, rootOffset, bytes, plainBytes }), 0);
+    const { writtenBytes: bytes, plainBytes, hasUnlistedTags } = this;
+    this.output.write(encodeHeader({ ...this.coverage, height, rootOffset, bytes, plainBytes, hasUnlistedTags }), 0);
   }
 
   private get size(): number {
@@ -92,6 +94,7 @@ export class RunWriter {
   private finishRow(): void {
     const { key, index, eventsBefore, count, postings } = this.row;
     if (count === 0) return;
+    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
     const leaf = this.builder(0);
     if (endsBefore(leaf, key, postings.byteLength)) this.finishChild(0, key);
     leaf.addRow(key, index, eventsBefore, count);

@@ -1,4 +1,4 @@
-import { asciiText, ByteSink } from '../../base/index.js';
+import { asciiText, ByteSink, firstWhere, present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import { appendChecksum, Block, CHECKSUM_BYTES, type Row, verified } from './block.js';
 import { IndexFault, type IndexFolder } from './folder.js';
@@ -18,6 +18,8 @@ export interface RunHeader extends RunCoverage {
   readonly bytes: number;
   /** The approximate size without compression. */
   readonly plainBytes: number;
+  /** Default: true. */
+  readonly hasUnlistedTags?: boolean;
 }
 
 const RUN_FORMAT = 2;
@@ -62,7 +64,13 @@ export interface BlockCache {
 }
 
 /** A pass over all leaves reads this much at a time. */
-const READ_AHEAD_BYTES = 128 * 1024;
+const READ_AHEAD_BYTES = 256 * 1024;
+
+/** A leaf that has not been verified or decompressed. */
+export interface StoredLeaf {
+  readonly stored: Uint8Array;
+  readonly offset: number;
+}
 
 /** A run: an immutable file of sorted keys and their postings, like an SSTable. */
 export class Run implements IndexPart {
@@ -101,6 +109,10 @@ export class Run implements IndexPart {
     return new Run(folder, name, header, cache);
   }
 
+  get hasUnlistedTags(): boolean {
+    return this.header.hasUnlistedTags ?? true;
+  }
+
   cursor(): RunCursor {
     return new RunCursor(this);
   }
@@ -115,35 +127,53 @@ export class Run implements IndexPart {
   }
 
   /** Every leaf, in order. */
-  async *leaves(
+  async *leaves(): AsyncGenerator<Block, void, undefined> {
+    for await (const chunk of this.leafChunks()) yield* this.leavesIn(chunk);
+  }
+
+  /** Checks the checksum of every block. */
+  async verify(): Promise<void> {
+    for await (const chunk of this.leafChunks())
+      for (const { stored, offset } of chunk) verified(stored, blockSeed(this.header, offset), this.name);
+  }
+
+  /** Decodes the leaves of a chunk, one at a time. */
+  *leavesIn(chunk: readonly StoredLeaf[]): Generator<Block, void, undefined> {
+    for (const { stored, offset } of chunk) {
+      const leaf = this.decode(stored, offset);
+      leaf.stored = stored.subarray(0, -CHECKSUM_BYTES);
+      if (leaf.rows > 0) yield leaf;
+    }
+  }
+
+  /** Every leaf, in order. The leaves of one chunk come from one read. */
+  async *leafChunks(
     offset = this.header.rootOffset,
     length = this.header.bytes - offset,
     height = this.header.height,
-  ): AsyncGenerator<Block, void, undefined> {
-    const block = this.decode(await this.folder.read(this.name, offset, length), offset);
+  ): AsyncGenerator<StoredLeaf[], void, undefined> {
+    const stored = await this.folder.read(this.name, offset, length);
     if (height === 0) {
-      if (block.rows > 0) yield block;
+      yield [{ stored, offset }];
       return;
     }
+    const block = this.decode(stored, offset);
     const children = Array.from({ length: block.rows }, (_, at) => block.row(at));
-    if (height === 1) yield* this.readAhead(children);
-    else for (const child of children) yield* this.leaves(child.offset, child.count, height - 1);
+    if (height > 1) for (const child of children) yield* this.leafChunks(child.offset, child.count, height - 1);
+    else while (children.length > 0) yield await this.takeChunk(children);
   }
 
-  private async *readAhead(leaves: readonly Row[]): AsyncGenerator<Block, void, undefined> {
-    let chunk: Uint8Array = new Uint8Array(0);
-    let position = 0;
-    for (const { offset, count } of leaves) {
-      if (offset + count > position + chunk.byteLength) {
-        position = offset;
-        const length = Math.max(count, Math.min(READ_AHEAD_BYTES, this.header.bytes - offset));
-        chunk = await this.folder.read(this.name, offset, length);
-      }
-      const stored = chunk.subarray(offset - position, offset - position + count);
-      const leaf = this.decode(stored, offset);
-      leaf.stored = stored.subarray(0, -CHECKSUM_BYTES);
-      yield leaf;
-    }
+  /** Reads the first leaves of a list, and removes them from it. */
+  private async takeChunk(leaves: Row[]): Promise<StoredLeaf[]> {
+    const start = leaves[0]?.offset ?? 0;
+    const fitting = firstWhere(leaves, ({ offset, count }) => offset + count - start > READ_AHEAD_BYTES);
+    const taken = leaves.splice(0, Math.max(1, fitting));
+    const last = present(taken.at(-1), 'no leaves to read');
+    const bytes = await this.folder.read(this.name, start, last.offset + last.count - start);
+    return taken.map(({ offset, count }) => ({
+      offset,
+      stored: bytes.subarray(offset - start, offset - start + count),
+    }));
   }
 
   private decode(stored: Uint8Array, offset: number): Block {

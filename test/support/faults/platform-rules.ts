@@ -8,6 +8,7 @@ import { ClassicLevel } from 'classic-level';
 import { kernelLocks } from '../../../src/platform/index.js';
 import { afterwards } from '../../storage/fixture.js';
 import '@node-rs/crc32';
+import 'snappy';
 
 // Native packages choose their binary by `process.platform`, so they must load first.
 await kernelLocks();
