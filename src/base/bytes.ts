@@ -168,7 +168,7 @@ export class ByteSource {
   }
 
   get atEnd(): boolean {
-    return this.at >= this.bytes.byteLength;
+    return this.at >= this.bytes.length;
   }
 
   uint32(): number {
@@ -194,6 +194,10 @@ export class ByteSource {
     }
   }
 
+  skipVarint(): void {
+    while (this.byte() >= 0x80);
+  }
+
   /** Reads length-prefixed bytes. Returns a view, not a copy. */
   prefixed(): Uint8Array {
     const length = this.varint();
@@ -202,7 +206,7 @@ export class ByteSource {
 
   /** Returns the position of the skipped bytes. */
   skip(length: number): number {
-    assert(this.at + length <= this.bytes.byteLength, 'read past the end of the buffer');
+    assert(this.at + length <= this.bytes.length, 'read past the end of the buffer');
     this.at += length;
     return this.at - length;
   }

@@ -95,9 +95,8 @@ export function writeBatchHeader(target: Uint8Array, offset: number, header: Bat
 }
 
 /** Returns undefined if there is no complete batch of a known format at `offset`. */
-export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | undefined {
+export function readBatch(bytes: Uint8Array, offset: number, view = viewOf(bytes)): StoredBatch | undefined {
   if (offset + BATCH_HEADER_BYTES > bytes.byteLength) return undefined;
-  const view = viewOf(bytes);
   if (view.getUint8(offset) !== BATCH_FORMAT) return undefined;
   const header: BatchHeader = {
     flags: view.getUint8(offset + 1),
@@ -114,6 +113,23 @@ export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | unde
   const end = offset + BATCH_HEADER_BYTES + header.bodyLength;
   if (end > bytes.byteLength) return undefined;
   return { header, body: bytes.subarray(offset + BATCH_HEADER_BYTES, end), bytes: bytes.subarray(offset, end) };
+}
+
+/** The timestamp of the batch at the start of `bytes`. */
+export function timestampOfBatch(bytes: Uint8Array): number {
+  return readUint64(viewOf(bytes), 16);
+}
+
+/** Returns the offset of the batch with an event in a record's payload, without decoding the batches before it. */
+export function offsetOfCounter(payload: Uint8Array, sought: number): number {
+  const view = viewOf(payload);
+  let offset = 0;
+  while (offset + BATCH_HEADER_BYTES <= payload.byteLength) {
+    const count = view.getUint32(offset + 4, true);
+    if (count > 0 && sought < readUint64(view, offset + 8) + count) break;
+    offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);
+  }
+  return offset;
 }
 
 /** Returns the bodies of the consumer group progress batches in an events record. */

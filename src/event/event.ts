@@ -13,7 +13,7 @@ export interface EventId {
 const COUNTER_DIGITS = 20;
 const ACTOR_DIGITS = 5;
 const LONG_FORM = /^\d{25}$/;
-const SHORT_FORM = /^(\d{1,20})\.(\d{1,5})$/;
+const SHORT_FORM = /^\d{1,20}\.\d{1,5}$/;
 
 /** Formats an id as 25 digits that sort as a string. Counter 1 of actor 1 is `0000000000000000000100001`. */
 export function formatEventId(id: EventId): string {
@@ -22,18 +22,25 @@ export function formatEventId(id: EventId): string {
 
 /** Parses the 25-digit form or the short form `counter.actor`. Throws INVALID_ARGUMENT, which names `field`. */
 export function parseEventId(text: string, field: string): EventId {
-  const short = SHORT_FORM.exec(text);
-  if (short === null && !LONG_FORM.test(text)) {
+  const isLong = LONG_FORM.test(text);
+  if (!isLong && !SHORT_FORM.test(text))
     throw invalidEventId(text, field, 'expected 25 digits or counter.actor, such as 12345.7');
-  }
-  const counterValue = Number(short?.[1] ?? text.slice(0, COUNTER_DIGITS));
-  const actorValue = Number(short?.[2] ?? text.slice(COUNTER_DIGITS));
-  // Above 2^53 Number() rounds, but never to a value within the limit.
+  const counterEnd = isLong ? COUNTER_DIGITS : text.indexOf('.');
+  const counterValue = decimalIn(text, 0, counterEnd);
+  const actorValue = decimalIn(text, isLong ? counterEnd : counterEnd + 1, text.length);
+  // Above 2^53 the value is rounded, but never to a value within the limit.
   if (counterValue < 1 || counterValue > LIMITS.counterMax)
     throw invalidEventId(text, field, 'its counter must be 1 to 2^53 - 1');
   if (actorValue < 1 || actorValue > LIMITS.actorIdMax)
     throw invalidEventId(text, field, `its actor must be 1 to ${LIMITS.actorIdMax}`);
   return { counter: counter(counterValue), actor: actorId(actorValue) };
+}
+
+/** Several times faster than `Number` on a slice with leading zeros. */
+function decimalIn(text: string, start: number, end: number): number {
+  let value = 0;
+  for (let at = start; at < end; at++) value = 10 * value + (text.charCodeAt(at) - 0x30);
+  return value;
 }
 
 function invalidEventId(text: string, field: string, why: string): FlotillaError {

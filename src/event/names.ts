@@ -49,24 +49,20 @@ function tooLong(namespace: string): string {
 }
 
 /**
- * Yields the ancestor paths under which a namespace is indexed, such as `/a/` and `/a/b/` for `/a/b/c`. Only the first
+ * Lists the ancestor paths under which a namespace is indexed, such as `/a/` and `/a/b/` for `/a/b/c`. Only the first
  * few are used, because a deep namespace can have hundreds, each nearly as long as itself.
  */
-export function* indexedPathsOf(namespace: string): Generator<string, void, void> {
-  let paths = 0;
-  for (
-    let end = namespace.indexOf('/');
-    end !== -1 && paths < LIMITS.indexedPaths;
-    end = namespace.indexOf('/', end + 1)
-  ) {
-    paths++;
-    yield namespace.slice(0, end + 1);
-  }
+export function indexedPathsOf(namespace: string): string[] {
+  const paths: string[] = [];
+  let end = namespace.indexOf('/');
+  for (; end !== -1 && paths.length < LIMITS.indexedPaths; end = namespace.indexOf('/', end + 1))
+    paths.push(namespace.slice(0, end + 1));
+  return paths;
 }
 
 /** Returns the longest indexed path shared by all namespaces with this prefix, or an empty string. */
 export function indexedPathOf(prefix: string): string {
-  return [...indexedPathsOf(prefix)].at(-1) ?? '';
+  return indexedPathsOf(prefix).at(-1) ?? '';
 }
 
 /** The stream that always exists. */

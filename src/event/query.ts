@@ -68,7 +68,9 @@ export function compileQuery(terms: QueryTerms, path = ''): Query {
   if (![terms, ...anyOf].some((item) => item.types?.length || item.tags?.length)) return { namespaces };
   return {
     namespaces,
-    items: anyOf.flatMap((item, at) => matcherOf(item, selected[at] ?? ANY_NAMESPACE, terms) ?? []),
+    items: anyOf
+      .map((item, at) => matcherOf(item, selected[at] ?? ANY_NAMESPACE, terms))
+      .filter((item) => item !== undefined),
   };
 }
 
@@ -111,16 +113,17 @@ function checkQuery(terms: QueryTerms, path: string): void {
   checkLimit(`${path}anyOf`, anyOf.length, LIMITS.queryItems, 'items');
   checkTags(terms.tags ?? NO_TAGS, `${path}tags`);
   for (const [at, item] of anyOf.entries()) checkItem(item, `${path}anyOf[${at}]`);
-  // Avoid `flatMap` if there are no items. It is slow, and every aggregate load and command runs this check several
-  // times.
-  const all = (key: keyof QueryItem): readonly string[] =>
-    anyOf.length === 0 ? (terms[key] ?? []) : [terms, ...anyOf].flatMap((item) => item[key] ?? []);
-  const patterns = [...all('globs'), ...all('subtrees')];
-  checkLimit(field, patterns.length, LIMITS.queryGlobs, 'globs and subtrees');
-  checkLimit(field, bytesOf(patterns), LIMITS.queryGlobBytes, 'bytes of globs and subtrees');
-  const templates = all('templates');
-  checkLimit(field, templates.length, LIMITS.queryTemplates, 'templates');
-  checkLimit(field, bytesOf([...patterns, ...templates, ...all('types'), ...all('tags')]), LIMITS.queryBytes, 'bytes');
+  let [patternCount, patternBytes, templateCount, otherBytes] = [0, 0, 0, 0];
+  for (const { globs, subtrees, templates, types, tags } of [terms, ...anyOf]) {
+    patternCount += (globs?.length ?? 0) + (subtrees?.length ?? 0);
+    patternBytes += bytesOf(globs) + bytesOf(subtrees);
+    templateCount += templates?.length ?? 0;
+    otherBytes += bytesOf(templates) + bytesOf(types) + bytesOf(tags);
+  }
+  checkLimit(field, patternCount, LIMITS.queryGlobs, 'globs and subtrees');
+  checkLimit(field, patternBytes, LIMITS.queryGlobBytes, 'bytes of globs and subtrees');
+  checkLimit(field, templateCount, LIMITS.queryTemplates, 'templates');
+  checkLimit(field, patternBytes + otherBytes, LIMITS.queryBytes, 'bytes');
 }
 
 function checkItem(item: QueryItem, field: string): void {
@@ -140,6 +143,6 @@ function checkLimit(field: string, count: number, limit: number, unit: string): 
   if (count > limit) throw invalidArgument(`${field}: ${count} ${unit} exceed the limit of ${limit}`);
 }
 
-function bytesOf(texts: readonly string[]): number {
-  return texts.reduce((sum, text) => sum + (utf8Length(text) ?? text.length), 0);
+function bytesOf(texts: readonly string[] | undefined): number {
+  return texts?.reduce((sum, text) => sum + (utf8Length(text) ?? text.length), 0) ?? 0;
 }

@@ -1,11 +1,11 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { eventFromProto, eventsInRows, nonDurableFromProto, type proto } from '../../wire/index.js';
+import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
 import type { ReadAttempt, Responses } from '../connection/read-transports.js';
 import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
 import type { ClientContext, RetryOverride } from '../connection/retry-state.js';
 import { spreadResponses } from '../connection/spread-reads.js';
-import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
+import { type Event, eventsOfBatches, eventsOfPacks, eventsOfRows, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
 
 /**
@@ -115,7 +115,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       case 'batches':
         return this.selectInRange(eventsOfBatches(content.value.batches, this.initialRequest.backwards));
       case 'rows':
-        return this.selectInRange(eventsInRows(content.value).map(plainEvent));
+        return this.selectInRange(eventsOfRows(content.value));
       case 'gathered':
         return this.selectInRange(eventsOfPacks(content.value.gathered));
       default:

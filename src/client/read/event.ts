@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js';
@@ -17,12 +18,15 @@ import {
   type NonDurableEventJson,
   nonDurableToJson,
   openStoredBatch,
+  RowReader,
 } from '../../wire/index.js';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export interface EventSource {
   namespaceOf(position: number): string;
   dataOf(position: number): Uint8Array;
+  /** Decodes the data as UTF-8 without creating a view of it. */
+  textOf?(position: number): string;
   parentOf(position: number): EventId | undefined;
   typeOf(position: number): string | undefined;
   contentTypeOf(position: number): string | undefined;
@@ -115,13 +119,14 @@ export class Event {
 
   /** Decodes the data as UTF-8. Invalid bytes become U+FFFD. */
   text(): string {
-    return utf8.decode(this.data);
+    const { source, position } = this;
+    return source.textOf?.(position) ?? utf8.decode(source.dataOf(position));
   }
 
   /** Parses the data as JSON, ignoring a leading byte order mark. Throws a SyntaxError if it is invalid. */
   json(): unknown {
     const text = this.text();
-    return JSON.parse(text.startsWith('\uFEFF') ? text.slice(1) : text);
+    return JSON.parse(text[0] === '\uFEFF' ? text.slice(1) : text);
   }
 
   /**
@@ -161,6 +166,17 @@ const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 /** Wraps an event that was received individually instead of in an encoded batch. */
 export function plainEvent(event: PlainEvent): Event {
   return new Event(new SingleEvent(event), 0, event.id.counter, event.id.actor, event.timestampMs);
+}
+
+/** Larger data is kept outside the JavaScript heap. */
+const TEXT_BYTES_MAX = 1024;
+const NO_DATA = new Uint8Array(0);
+
+/** Like {@link plainEvent}, but with a copy of the data. */
+export function copiedEvent(event: PlainEvent): Event {
+  const { id, data, timestampMs } = event;
+  if (data.byteLength > TEXT_BYTES_MAX || !isAscii(data)) return plainEvent({ ...event, data: new Uint8Array(data) });
+  return new Event(new TextEvent(event), 0, id.counter, id.actor, timestampMs);
 }
 
 export function nonDurableEvent(event: PlainNonDurableEvent): Event {
@@ -211,6 +227,28 @@ class SingleEvent implements EventSource {
   }
 }
 
+/** Holds ASCII data as a string, which is cheaper to allocate than a buffer and can be parsed without decoding. */
+class TextEvent extends SingleEvent {
+  private readonly text: string;
+
+  constructor(event: PlainEvent) {
+    super({ ...event, data: NO_DATA });
+    this.text = utf8.decode(event.data);
+  }
+
+  textOf(): string {
+    return this.text;
+  }
+
+  override dataOf(): PlainEvent['data'] {
+    return Buffer.from(this.text, 'latin1');
+  }
+
+  override eventAt(position: number, id: EventId): PlainEvent {
+    return { ...super.eventAt(position, id), data: this.dataOf() };
+  }
+}
+
 /** Decodes the events of stored batches. Throws DATA_LOSS if a batch is corrupt. */
 export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boolean): Event[] {
   const events: Event[] = [];
@@ -231,6 +269,12 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
     }
   }
   return events;
+}
+
+/** Throws DATA_LOSS if the rows are malformed. */
+export function eventsOfRows(bytes: Uint8Array): Event[] {
+  const reader = new RowReader(bytes);
+  return reader.rows.map((row, position) => new Event(reader, position, row.counter, row.actor, row.timestampMs));
 }
 
 /** Decodes packs, in which a node has combined events from several batches. */

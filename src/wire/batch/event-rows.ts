@@ -1,4 +1,4 @@
-import { type ActorId, ByteSink, ByteSource, type Counter, FlotillaError } from '../../base/index.js';
+import { type ActorId, ByteSink, ByteSource, type Counter } from '../../base/index.js';
 import { type Event, type EventId, withTags } from '../../event/index.js';
 
 /*
@@ -11,7 +11,7 @@ import { type Event, type EventId, withTags } from '../../event/index.js';
  *
  * Numbers are varints. Text (UTF-8), attributes and data are preceded by their length, and lists by their size.
  */
-const NAMESPACE = 0;
+export const NAMESPACE = 0;
 
 /** The flag for a parent id, which is written as a counter and an actor id. */
 const PARENT = 1;
@@ -27,6 +27,9 @@ const TAGS = 64;
 const JSON_TYPE = 'application/json';
 const NOT_ASCII = /[\u0080-\uffff]/;
 const attributes = new ByteSink();
+/** Rows up to this size are joined in a reused buffer. */
+const REUSED_BYTES = 256 * 1024;
+const joined = new ByteSink();
 
 /** Encoded events in ascending order. */
 export interface EventRows {
@@ -105,7 +108,8 @@ export function rowsOf(events: readonly Event[]): EventRows {
 
 /** Concatenates rows. `namespace` is the one that the reader assumes at the start, if any. */
 export function joinRows(rows: readonly EventRow[], namespace?: string): EventRows {
-  const sink = new ByteSink(rows.reduce((sum, row) => sum + row.end - row.start + row.namespace.length + 3, 0));
+  const sink = rows.reduce((sum, { start, end }) => sum + end - start, 0) > REUSED_BYTES ? new ByteSink() : joined;
+  sink.clear();
   let current = namespace;
   for (const row of rows) {
     if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
@@ -113,7 +117,11 @@ export function joinRows(rows: readonly EventRow[], namespace?: string): EventRo
     sink.append(row.bytes, row.start, row.end);
   }
   const last = rows.at(-1);
-  return { bytes: sink.bytes, count: rows.length, lastId: last && { counter: last.counter, actor: last.actor } };
+  return {
+    bytes: Buffer.from(sink.bytes),
+    count: rows.length,
+    lastId: last && { counter: last.counter, actor: last.actor },
+  };
 }
 
 /** Finds the rows in a range of verified bytes without decoding them. `initial` is the namespace at the start. */
@@ -161,7 +169,7 @@ export function rowBounds(
 
 /** Skips the timestamp, the attributes and the data. */
 function skipRow(source: ByteSource): void {
-  source.varint();
+  source.skipVarint();
   source.skip(source.varint());
   source.skip(source.varint());
 }
@@ -170,23 +178,6 @@ function skipRow(source: ByteSource): void {
 export function eventOfRow({ bytes, start, namespace }: EventRow): Event {
   const source = new ByteSource(bytes, start);
   return readRow(bytes, source, source.varint(), namespace);
-}
-
-/** Decodes {@link EventRows.bytes}. The events' data are views of them. Throws DATA_LOSS if they are malformed. */
-export function eventsInRows(rows: Uint8Array): Event[] {
-  const bytes = Buffer.from(rows.buffer, rows.byteOffset, rows.byteLength);
-  const events: Event[] = [];
-  let namespace = '';
-  try {
-    for (const source = new ByteSource(bytes); !source.atEnd; ) {
-      const counter = source.varint();
-      if (counter === NAMESPACE) namespace = readText(bytes, source);
-      else events.push(readRow(bytes, source, counter, namespace));
-    }
-  } catch (cause) {
-    throw new FlotillaError('DATA_LOSS', `event rows are malformed after ${events.length} events`, { cause });
-  }
-  return events;
 }
 
 function readRow(bytes: Buffer, source: ByteSource, counter: number, namespace: string): Event {
@@ -215,7 +206,7 @@ function readId(source: ByteSource, counter: number): EventId {
   return { counter: counter as Counter, actor: source.varint() as ActorId };
 }
 
-function readText(bytes: Buffer, source: ByteSource): string {
+export function readText(bytes: Buffer, source: ByteSource): string {
   const start = source.skip(source.varint());
   return bytes.toString('utf8', start, source.position);
 }

@@ -10,21 +10,30 @@ const SLICE_EVENTS = 256;
  * that other work can run in between. Slices are in event order, but the events within a slice are not.
  */
 export function* lastEventsOf(reader: BodyReader): Generator<LastEvent[], void, void> {
-  const { count, namespaces, columns } = reader;
-  const isUniform = namespaces.length === 1 && columns.types?.index === undefined && columns.tags === undefined;
-  for (let from = isUniform ? count - 1 : 0; from < count; from += SLICE_EVENTS)
+  const { count } = reader;
+  for (let from = firstCandidate(reader); from < count; from += SLICE_EVENTS)
     yield lastEventsBetween(reader, from, Math.min(count, from + SLICE_EVENTS));
+}
+
+/** Like {@link lastEventsOf}, but in one step. */
+export function lastEventsIn(reader: BodyReader): LastEvent[] {
+  return lastEventsBetween(reader, firstCandidate(reader), reader.count);
+}
+
+function firstCandidate({ count, namespaces, columns }: BodyReader): number {
+  const isUniform = namespaces.length === 1 && columns.types?.index === undefined && columns.tags === undefined;
+  return isUniform ? count - 1 : 0;
 }
 
 function lastEventsBetween(reader: BodyReader, from: number, end: number): LastEvent[] {
   const found: LastEvent[] = [];
-  const met = new Set<number>();
+  const met = end - from > 1 ? new Set<number>() : undefined;
   for (let position = end - 1; position >= from; position--) {
     const type = reader.columns.types?.index?.[position] ?? 0;
     const pair = type * LIMITS.eventsPerBatch + reader.namespaceIndexOf(position);
     const tags = reader.tagsOf(position);
-    if (met.has(pair) && tags === undefined) continue;
-    met.add(pair);
+    if (met?.has(pair) && tags === undefined) continue;
+    met?.add(pair);
     found.push(
       withTags({ namespace: reader.namespaceOf(position), type: reader.typeOf(position) ?? '', position }, tags),
     );

@@ -269,8 +269,9 @@ export function batchesOf(record: LogRecord): StoredBatch[] {
 export function partsOf(record: LogRecord): StoredBatch[] {
   assert(record.kind === 'events', `a ${record.kind} record has no batches`);
   const batches: StoredBatch[] = [];
+  const view = viewOf(record.payload);
   for (let offset = 0; offset < record.payload.byteLength; ) {
-    const batch = readBatch(record.payload, offset);
+    const batch = readBatch(record.payload, offset, view);
     if (batch === undefined)
       throw new FlotillaError('DATA_LOSS', `record ${record.index} contains an invalid batch at byte ${offset}`);
     batches.push(batch);

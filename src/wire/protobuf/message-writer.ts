@@ -35,9 +35,21 @@ export class MessageWriter extends BinaryWriter {
     return this as unknown as WriterState;
   }
 
-  /** Most 64-bit fields hold small numbers, which need no conversion to BigInt. */
+  /** Most 64-bit fields hold safe integers, which need no conversion to BigInt. */
   override uint64(value: string | number | bigint): this {
-    return typeof value === 'number' && value >>> 0 === value ? this.uint32(value) : super.uint64(value);
+    if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0) return super.uint64(value);
+    if (value < 2 ** 32) return this.uint32(value);
+    // Bit 28 forces four bytes with continuation bits. The fifth byte is then replaced with the high bits.
+    const high = Math.floor(value / 2 ** 28);
+    this.uint32(value - (high - 1) * 2 ** 28);
+    this.state.pos--;
+    return this.uint32(high);
+  }
+
+  override int64(value: string | number | bigint): this {
+    return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
+      ? this.uint64(value)
+      : super.int64(value);
   }
 
   override bytes(value: Uint8Array): this {
@@ -62,10 +74,10 @@ export class MessageWriter extends BinaryWriter {
   }
 
   /** `allocate` supplies the memory of a message with large fields. */
-  override finish(allocate: Allocate = Buffer.allocUnsafeSlow): Uint8Array<ArrayBuffer> {
+  override finish(allocate: Allocate = Buffer.allocUnsafe): Uint8Array<ArrayBuffer> {
     const { insertions, state } = this;
-    if (insertions.length === 0) return super.finish();
-    const message = allocate(state.pos + lengthOf(insertions));
+    const length = state.pos + lengthOf(insertions);
+    const message = insertions.length === 0 ? Buffer.allocUnsafe(length) : allocate(length);
     let from = 0;
     let to = 0;
     for (const { at, bytes } of insertions) {

@@ -1,7 +1,8 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { BinaryReader, type BinaryWriter } from '@bufbuild/protobuf/wire';
+import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
+import { MessageReader } from './message-reader.js';
 import { type Allocate, MessageWriter } from './message-writer.js';
 
 /** The shared writer is discarded if its buffer grows beyond this size. */
@@ -34,11 +35,8 @@ export function encodeMessage<T>(
   type.encode(message, writer);
   const bytes = writer.finish(allocate);
   if (writer.capacityBytes <= KEPT_BYTES) kept = writer;
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
-
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const decodeUtf8 = (bytes: Uint8Array): string => strictUtf8.decode(bytes);
 
 /** A generated message type. */
 interface Decodable<T> {
@@ -51,12 +49,12 @@ interface Decodable<T> {
  * messages first.
  */
 export function decodeMessage<T>(type: Decodable<T>, bytes: Uint8Array): T {
-  return decode(type, new BinaryReader(bytes, decodeUtf8));
+  return decode(type, new MessageReader(bytes, false));
 }
 
 /** Decodes a message that passed `scanMessage`. Values above 2^53 - 1 mean unlimited and are clamped. */
 export function decodeScanned<T>(type: Decodable<T>, bytes: Uint8Array): T {
-  return decode(type, new SaturatingReader(bytes, decodeUtf8));
+  return decode(type, new MessageReader(bytes, true));
 }
 
 function decode<T>(type: Decodable<T>, reader: BinaryReader): T {
@@ -70,14 +68,6 @@ function decode<T>(type: Decodable<T>, reader: BinaryReader): T {
   if (reader.pos !== reader.len)
     throw malformedMessage(`${reader.len - reader.pos} bytes at its end belong to no field`);
   return message;
-}
-
-class SaturatingReader extends BinaryReader {
-  override int64(): bigint | string {
-    const value = super.int64();
-    if (typeof value === 'string' || value <= Number.MAX_SAFE_INTEGER) return value;
-    return BigInt(Number.MAX_SAFE_INTEGER);
-  }
 }
 
 export function malformedMessage(why: string, cause?: unknown): FlotillaError {

@@ -44,7 +44,7 @@ export function varintOf(bytes: Uint8Array, field: number): bigint {
 class Scan {
   private readonly bytes: Uint8Array;
   private readonly outer: Level[] = [];
-  private readonly counts = new Map<RepeatedMax, number>();
+  private counts: Map<RepeatedMax, number> | undefined;
   private level: Level;
   private at = 0;
 
@@ -107,6 +107,7 @@ class Scan {
   }
 
   private count(max: RepeatedMax): void {
+    this.counts ??= new Map();
     const count = (this.counts.get(max) ?? 0) + 1;
     if (count > max.count) throw invalidArgument(max.refusal);
     this.counts.set(max, count);
@@ -134,10 +135,10 @@ class Scan {
     const { bytes } = this;
     const { end } = this.level;
     let value = 0;
-    for (let shift = 0; shift < 35; shift += 7) {
+    for (let factor = 1; factor < 2 ** 35; factor *= 128) {
       if (this.at === end) throw malformedMessage(`it ends within ${what}`);
       const byte = bytes[this.at++] ?? 0;
-      value += (byte & 0x7f) * 2 ** shift;
+      value += (byte & 0x7f) * factor;
       if (byte < 0x80) {
         if (value > 0xffff_ffff) break;
         return value;
@@ -151,8 +152,9 @@ class Scan {
     const end = Math.min(this.level.end, start + VARINT_BYTES);
     while (this.at < end) {
       if ((this.bytes[this.at++] ?? 0) >= 0x80) continue;
-      // Up to seven bytes always hold less than 2^49, so most numbers need no range check.
-      if (field?.wide === true && this.at - start > 7) this.checkWide(field, start);
+      // Seven bytes and four more bits always hold less than 2^53, so most numbers need no range check.
+      const isSafe = this.at - start < 8 || (this.at - start === 8 && (this.bytes[this.at - 1] ?? 0) < 0x10);
+      if (field?.wide === true && !isSafe) this.checkWide(field, start);
       return;
     }
     throw malformedMessage(
