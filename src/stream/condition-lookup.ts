@@ -10,9 +10,10 @@ import {
   type LastEvent,
   matchesItems,
 } from '../event/index.js';
-import { type Guard, later, type NewestEvent, UnplacedEvents } from '../machine/stream/index.js';
+import { type Guard, isKeyed, later, type NewestEvent, UnplacedEvents } from '../machine/stream/index.js';
 import {
   batchesOf,
+  lastEventsIn,
   lastEventsOf,
   openBody,
   openingBody,
@@ -20,13 +21,19 @@ import {
   type PackedBody,
   queriedFieldsOf,
 } from '../wire/index.js';
-import { type EventIndex, Search } from './event-index/index.js';
+import { type EventIndex, loadRows, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
 /** After this many records without a conditional append, appends skip the bookkeeping for conditions. */
 const UNUSED_RECORDS = 65_536;
+
+/**
+ * A condition whose `after` is among this many of the newest events is left to `GuardAdmission`, which has them in
+ * memory. It finds names, subtrees and tags by key, but must match other patterns against every event.
+ */
+const RECENT_EVENTS = { keyed: 8192, matched: 128 };
 
 /** Batches up to this size are inspected synchronously, which takes a few milliseconds at most. */
 const SMALL_BATCH = { events: 2048, taggedEvents: 256, bytes: 512 * 1024 };
@@ -71,12 +78,33 @@ export class ConditionLookup {
    */
   lastEventsSync(body: PackedBody): readonly LastEvent[] | undefined {
     if (!this.areInUse || !isSmall(body)) return undefined;
-    return body.count === 0 ? [] : [...lastEventsOf(openBody(body.body))].flat();
+    return body.count === 0 ? [] : lastEventsIn(openBody(body.body));
   }
 
   /** Collects a large batch's last event of each namespace and type, in time slices. */
   async lastEventsSliced({ body }: PackedBody): Promise<UnplacedEvents> {
     return await runSliced(this.turns, collectLastEvents(body));
+  }
+
+  /**
+   * Returns a guard without reading the index, if the conditions are valid and concern only the newest events, as those
+   * of most commands do. If the leader rejects it as outdated, use {@link lookUp}.
+   */
+  withoutLookup(conditions: readonly AppendCondition[]): Guard | undefined {
+    const { group, events } = this.options;
+    if (group.role !== 'leader' || !this.areInUse || this.staleBasis(conditions) !== undefined) return undefined;
+    let through = group.state.appliedIndex;
+    for (const condition of conditions) {
+      const { after } = condition.terms;
+      if (after === undefined) return undefined;
+      const age = group.tail.nextCounter - after.counter;
+      if (age > RECENT_EVENTS.keyed || (age > RECENT_EVENTS.matched && !isKeyed(condition))) return undefined;
+      const located = events.locateCached(after.counter);
+      if (located?.id.actor !== after.actor) return undefined;
+      through = logIndex(Math.min(through, located.index - 1));
+    }
+    this.lastUsedIndex = group.state.appliedIndex;
+    return { conditions, through, skipsLookup: true };
   }
 
   /**
@@ -91,7 +119,7 @@ export class ConditionLookup {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
     this.lastUsedIndex = state.appliedIndex;
-    let refusal = await this.rejectionOf(conditions);
+    let refusal = conditions.some(({ terms }) => terms.after) ? await this.rejectionOf(conditions) : undefined;
     if (refusal !== undefined) {
       // This leader may have been deposed, and its successor may have committed events that this node lacks.
       await this.options.group.confirmReadIndex();
@@ -125,8 +153,13 @@ export class ConditionLookup {
     const { afterCounter } = condition;
     if (turns.isDue) await turns.next();
     if (afterCounter + 1 >= group.state.machine.nextCounter) return undefined;
-    const start = await events.locate(counter(afterCounter));
+    const start = afterCounter === 0 ? undefined : await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
+    if (condition.namespaces.names !== undefined) {
+      // A name that is being claimed usually has no events, which a load shows at a fraction of the cost of a search.
+      const terms = { from, to: through, afterCounter, maxBytes: 1 };
+      if ((await index.query(through, (tree) => loadRows(tree, condition, terms)))?.length === 0) return undefined;
+    }
     const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, turns });
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);

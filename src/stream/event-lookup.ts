@@ -1,7 +1,14 @@
-import { runSliced, type TimeSlices } from '../async/index.js';
+import { andThen, runSliced, type TimeSlices } from '../async/index.js';
 import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
-import { ERASED_NAMESPACE, type Event, type EventId, type StoredBatch } from '../event/index.js';
-import { type BodyReader, batchesOf, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
+import {
+  ERASED_NAMESPACE,
+  type Event,
+  type EventId,
+  offsetOfCounter,
+  readBatch,
+  type StoredBatch,
+} from '../event/index.js';
+import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { copyOf, type EventIndex, pageOf } from './event-index/index.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
 
@@ -33,9 +40,17 @@ export class EventLookup {
 
   async locate(sought: Counter): Promise<LocatedEvent | undefined> {
     if (this.isRemoved(sought)) return undefined;
-    if (this.newest?.id.counter === sought) return this.newest;
-    const found = await this.find(sought);
-    if (found !== undefined && sought > (this.newest?.id.counter ?? 0)) this.newest = found;
+    return this.locateCached(sought) ?? this.remember(await this.find(sought));
+  }
+
+  /** Like {@link locate}, but also returns undefined if the answer is not in memory. */
+  locateCached(sought: Counter): LocatedEvent | undefined {
+    if (this.isRemoved(sought)) return undefined;
+    return this.newest?.id.counter === sought ? this.newest : this.remember(locateIn(this.cached(sought), sought));
+  }
+
+  private remember(found: LocatedEvent | undefined): LocatedEvent | undefined {
+    if (found !== undefined && found.id.counter > (this.newest?.id.counter ?? 0)) this.newest = found;
     return found;
   }
 
@@ -63,25 +78,22 @@ export class EventLookup {
 
   /** Returns the event's copy from the index or, if it has none, the log index of its record. */
   private fromIndex(sought: Counter): Promise<Event | number | undefined> {
-    return this.index.query(this.group.commitIndex, async (tree) => {
-      const page = await pageOf(tree, sought);
-      if (page === undefined || page.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
-      const copy = await copyOf(tree, page, sought);
-      return copy === undefined ? page.index : eventOfRow(copy);
-    });
+    return this.index.query(this.group.commitIndex, (tree) =>
+      andThen(pageOf(tree, sought), (page) => {
+        if (page === undefined || page.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
+        return andThen(copyOf(tree, page, sought), (copy) => (copy === undefined ? page.index : eventOfRow(copy)));
+      }),
+    );
   }
 
   private async find(sought: Counter): Promise<LocatedEvent | undefined> {
     const { group, index } = this;
-    const cached = this.cached(sought);
     // Use the index only if it is already open. An unfiltered read calls this for its first and last event, and should
     // neither open the index nor wait for it.
-    const page = cached || !index.isOpen ? undefined : await index.query(0, (tree) => pageOf(tree, sought));
+    const page = index.isOpen ? await index.query(0, (tree) => pageOf(tree, sought)) : undefined;
     if (page !== undefined && page.index <= group.commitIndex)
       return { id: { counter: sought, actor: actorId(page.firstActor) }, index: logIndex(page.index) };
-    const record = cached ?? (await this.read(sought, page?.index));
-    const batch = batchIn(record, sought);
-    return record && batch && { id: { counter: sought, actor: batch.header.actor }, index: record.index };
+    return locateIn(await this.read(sought, page?.index), sought);
   }
 
   private isRemoved(sought: Counter): boolean {
@@ -101,7 +113,12 @@ export class EventLookup {
 }
 
 function batchIn(record: LogRecord | undefined, sought: Counter): StoredBatch | undefined {
-  return record && batchesOf(record).find(({ header }) => sought < header.baseCounter + header.count);
+  return record && readBatch(record.payload, offsetOfCounter(record.payload, sought));
+}
+
+function locateIn(record: LogRecord | undefined, sought: Counter): LocatedEvent | undefined {
+  const batch = batchIn(record, sought);
+  return record && batch && { id: { counter: sought, actor: batch.header.actor }, index: record.index };
 }
 
 function eventOf({ opened }: LastBatch, sought: Counter): Event | undefined {

@@ -12,7 +12,7 @@ import {
   NO_PRODUCER,
   plainLengthOf,
   type Query,
-  readBatch,
+  timestampOfBatch,
 } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
@@ -252,7 +252,7 @@ export class Stream {
   timestampOf({ firstCounter }: Proposed): number | undefined {
     const record = this.group.cachedRecordOf(firstCounter);
     // All batches of a record have the same timestamp.
-    return record && readBatch(record.payload, 0)?.header.timestampMs;
+    return record && timestampOfBatch(record.payload);
   }
 
   /** Returns the zero-based positions of the dead letters in a committed batch, or none if retention has removed it. */
@@ -301,7 +301,10 @@ export class Stream {
       const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
       const body = check?.body ?? sent;
       const claim = key && (await this.keys.claim(key, sent));
-      if (conditions.length > 0) guard = await this.conditions.lookUp(conditions, guard);
+      if (conditions.length > 0) {
+        const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
+        guard = recent ?? (await this.conditions.lookUp(conditions, guard));
+      }
       const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
       try {
         return await propose(

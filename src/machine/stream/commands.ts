@@ -174,6 +174,8 @@ export interface Guard {
   readonly brokenBy?: NewestEvent | undefined;
   /** Set if the conditions cannot be evaluated against this log. */
   readonly refusal?: FlotillaError | undefined;
+  /** Set if nothing was looked up, because the conditions concern only records after `through`. */
+  readonly skipsLookup?: true;
 }
 
 /** The idempotency key of an append, and the result of looking it up in the log so far. */

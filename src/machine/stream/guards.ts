@@ -29,7 +29,7 @@ export class GuardAdmission {
   private begin: LogIndex | undefined;
 
   /** Requires that all records from earlier terms are applied. */
-  decide({ conditions, through, brokenBy, refusal }: Guard, appliedIndex: LogIndex): Decision {
+  decide({ conditions, through, brokenBy, refusal, skipsLookup }: Guard, appliedIndex: LogIndex): Decision {
     this.begin ??= appliedIndex;
     if (this.begin > appliedIndex && through < this.begin) return { kind: 'wait', index: this.begin };
     if (through < this.begin) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
@@ -44,7 +44,10 @@ export class GuardAdmission {
     const since = looking.value;
     const settled = since !== undefined && since.index > appliedIndex ? brokenBy : later(since, brokenBy);
     if (settled !== undefined) return conditionFailed(settled);
-    return since === undefined ? { kind: 'append' } : { kind: 'wait', index: since.index };
+    if (since === undefined) return { kind: 'append' };
+    // An applied conflict may precede the unapplied one. Without it, a steady writer could defer this command forever.
+    if (skipsLookup) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
+    return { kind: 'wait', index: since.index };
   }
 
   appended({ lastEvents }: AppendCommand, place: BatchPosition): void {

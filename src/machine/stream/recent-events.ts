@@ -97,7 +97,8 @@ export class RecentEvents {
    */
   *findViolation(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
     // Copy the list, because parts can be added and dropped between steps.
-    const parts = this.parts.filter(({ lastIndex }) => lastIndex > after).reverse();
+    const parts = this.parts.slice(this.parts.findLastIndex(({ lastIndex }) => lastIndex <= after) + 1).reverse();
+    if (parts.length === 0) return undefined;
     let newest: NewestEvent | undefined;
     const meter = { steps: 0 };
     for (const condition of conditions) {
@@ -105,6 +106,7 @@ export class RecentEvents {
         const search = new ItemSearch(condition, item, after, meter);
         for (const part of parts) {
           if (part.lastCounter <= condition.afterCounter) break;
+          if (!search.mayMatch(part)) continue;
           const found = item.tags.length > 0 ? yield* search.byTags(part) : yield* search.byNamespace(part);
           newest = later(newest, found);
           if (found !== undefined) break;
@@ -140,6 +142,14 @@ function soughtNamesOf(filter: NamespaceFilter): SoughtNames {
   return { names, marks: names.map(markOf), paths };
 }
 
+/** Whether {@link RecentEvents} can rule out a violation with a few lookups per part, however many events it holds. */
+export function isKeyed({ terms, namespaces, items }: AppendCondition): boolean {
+  if (items !== undefined) return items.every(({ tags }) => tags.length > 0);
+  if (namespaces.names !== undefined) return true;
+  const isKey = (prefix: string): boolean => prefix.endsWith(NAME_END) || indexedPathOf(prefix) === prefix;
+  return terms.globs.length === 0 && !terms.anyOf?.length && namespaces.prefixes.every(isKey);
+}
+
 /** Finds the newest event of a part that matches one item of a condition. */
 class ItemSearch {
   private readonly condition: AppendCondition;
@@ -158,6 +168,11 @@ class ItemSearch {
     this.sought = soughtNamesOf(this.namespaces);
     this.after = after;
     this.meter = meter;
+  }
+
+  mayMatch(part: Part): boolean {
+    const { tags } = this.item;
+    return tags.length > 0 ? part.hasTags(tags) : part.mayHold(this.sought, this.condition.afterCounter);
   }
 
   *byNamespace(part: Part): Work<NewestEvent | undefined> {
@@ -316,10 +331,21 @@ class Part {
     return this.names.get(name);
   }
 
+  hasTags(tags: readonly string[]): boolean {
+    return tags.every((tag) => this.byTag.has(tag));
+  }
+
+  mayHold({ marks, paths }: SoughtNames, afterCounter: number): boolean {
+    return marks.some((mark) => this.isMarked(mark)) || this.hasEventsBelow(paths, afterCounter);
+  }
+
   /** The namespaces that might match a filter. */
-  namesFor({ names, marks, paths }: SoughtNames, afterCounter: number): Iterable<string> {
-    const mayHold = (path: string): boolean => path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter;
-    return paths.some(mayHold) ? this.names.keys() : names.filter((_, at) => this.isMarked(marks[at] ?? 0));
+  namesFor({ names, paths }: SoughtNames, afterCounter: number): Iterable<string> {
+    return this.hasEventsBelow(paths, afterCounter) ? this.names.keys() : names;
+  }
+
+  private hasEventsBelow(paths: readonly string[], afterCounter: number): boolean {
+    return paths.some((path) => path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter);
   }
 
   private isMarked(mark: number): boolean {
