@@ -11,6 +11,27 @@ export type ChangeReceipt<State, Position = string> = Receipt & {
   readonly position: Position;
 };
 
+const OUTCOME = Symbol('outcome');
+
+interface WithOutcome {
+  readonly [OUTCOME]: { state(): unknown; position(): unknown };
+}
+
+/*
+ * All receipts share these getters. V8 keeps an accessor in the old generation, so a closure per receipt would retain
+ * each command's history until the next full collection.
+ */
+const STATE = {
+  get(this: WithOutcome): unknown {
+    return this[OUTCOME].state();
+  },
+};
+const POSITION = {
+  get(this: WithOutcome): unknown {
+    return this[OUTCOME].position();
+  },
+};
+
 /**
  * Builds the receipt. `state` and `position` are lazy, so that a command does not spend time computing them and cannot
  * fail after its append has succeeded.
@@ -25,8 +46,7 @@ export function changeReceipt<State, Position>(
     known ??= { state: stateOf() };
     return known.state;
   };
-  return Object.defineProperties(receipt, { state: { get: state }, position: { get: positionOf } }) as ChangeReceipt<
-    State,
-    Position
-  >;
+  Object.defineProperty(receipt, OUTCOME, { value: { state, position: positionOf } });
+  Object.defineProperty(receipt, 'state', STATE);
+  return Object.defineProperty(receipt, 'position', POSITION) as ChangeReceipt<State, Position>;
 }

@@ -129,10 +129,14 @@ export class Command<In> {
     if (this.contender.isContended) await this.contender.takeTurn();
     const minId = this.delivery?.origin.eventId ?? '';
     const finding = this.findReceipt();
-    const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
-    const [receipt, results] = await Promise.all([finding, loading]);
-    if (receipt !== undefined) return receipt;
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const only = finding === undefined && this.loads.length === 1 ? this.loads[0] : undefined;
+    if (only !== undefined) await only.begin(minId);
+    else {
+      const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
+      const [receipt, results] = await Promise.all([finding, loading]);
+      if (receipt !== undefined) return receipt;
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+    }
     const { incarnation } = this.target.context;
     // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
     // Another client may have done the read.
@@ -180,7 +184,7 @@ export class Command<In> {
 
   private append(inputs: readonly EventInput[], events: readonly NewEvent[]): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
-    const options = { [CONDITION_TERMS]: this.loads.map(({ condition }) => condition), idempotencyKey, signal };
+    const options = { idempotencyKey, signal, [CONDITION_TERMS]: this.loads.map(({ condition }) => condition) };
     // Append the data in its already encoded form, so that the stored bytes equal those added to the local history.
     const encoded = inputs.map((input, at) => {
       const { data, contentType } = events[at] ?? input;
@@ -198,6 +202,7 @@ export class Command<In> {
     const wasCached = this.loads.some(({ origin }) => origin === 'cache');
     if (!CONFLICTS.has(error.code) && !(wasCached && error.code === 'POSITION_MISMATCH')) throw error;
     if (this.options.expectPosition === undefined) await this.contender.lost(error);
+    if (error.code === 'CONDITION_FAILED' && this.loads.map((load) => load.catchUp()).includes(true)) return;
     const hasChanged = await refresh(this.loads, 'confirmed');
     // The conflicting event is not readable by this caller, so a retry would fail again.
     if (error.code === 'CONDITION_FAILED' && !hasChanged) throw error;

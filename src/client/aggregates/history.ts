@@ -1,6 +1,6 @@
 import { actorId, counter } from '../../base/index.js';
 import { dueMsOf, type EventId, encodeSchedule, type NewEvent, sizeOf, withTags } from '../../event/index.js';
-import { Event, plainEvent } from '../read/event.js';
+import { copiedEvent, Event } from '../read/event.js';
 import type { Selector } from './scope.js';
 
 /** The approximate memory used by an event in a history, excluding its strings and data. */
@@ -106,17 +106,16 @@ export class ReplayedEvent extends Event {
 /** Copies an event out of the message that it arrived in, so that the larger message can be freed. */
 export function detached({ source, position, counter: at, actor, timestampMs }: Event): Event {
   const event = source.eventAt(position, { counter: counter(at), actor: actorId(actor) }, timestampMs);
-  return plainEvent({ ...event, data: new Uint8Array(event.data) });
+  return copiedEvent(event);
 }
 
 /** Returns an appended event as readers will see it. */
 export function storedAs(event: NewEvent, id: EventId, timestampMs: number): Event {
-  const { namespace, parentId, type, contentType } = event;
-  const data = new Uint8Array(event.data);
+  const { namespace, parentId, type, contentType, data } = event;
   const metadata = event.metadata && new Map(event.metadata);
   const deliverAt = dueMsOf(encodeSchedule(event), timestampMs) || undefined;
   const stored = { id, timestampMs, namespace, data, parentId, type, contentType, metadata, deliverAt };
-  return plainEvent(withTags(stored, event.tags && [...new Set(event.tags)].sort()));
+  return copiedEvent(withTags(stored, event.tags && [...new Set(event.tags)].sort()));
 }
 
 export function memoryOf(events: readonly Event[]): number {

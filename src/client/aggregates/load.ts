@@ -2,8 +2,9 @@ import { counter } from '../../base/index.js';
 import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Receipt } from '../produce/receipt.js';
+import type { Event } from '../read/event.js';
 import { afterIdOf, extended, type History, isSame, oldestOf, positionOf, storedAs, truncated } from './history.js';
-import { HistoryCache } from './history-cache.js';
+import { type CachedHistory, HistoryCache } from './history-cache.js';
 import type { HistoryReader, Reading } from './history-reader.js';
 
 /** An aggregate's state, and a value that changes whenever its events do. */
@@ -20,6 +21,11 @@ function cacheOf(context: ClientContext): HistoryCache | undefined {
   const cache = CACHES.get(context) ?? new HistoryCache(context.aggregateCacheBytes);
   CACHES.set(context, cache);
   return cache;
+}
+
+function needsRead({ readsFirst, history }: CachedHistory): boolean {
+  // Before cluster version 5, a condition cannot detect that retention has removed events.
+  return readsFirst > 0 || !history.selector.isExact || history.erasureGeneration === undefined;
 }
 
 /** One call's view of an aggregate. It holds the history, and never returns the same state object twice. */
@@ -81,8 +87,8 @@ export class Load<State> {
   /** Loads the aggregate for a command, as cheaply as possible. If it is read, it includes the events up to `minId`. */
   async begin(minId: string): Promise<void> {
     const { first, lastAcknowledgedId } = this.reader.context.incarnation;
-    const needsRead = this.cache === undefined || (await this.restore());
-    if (!needsRead && this.history.endId >= minId) return;
+    const mustRead = this.cache === undefined || (await this.restore());
+    if (!mustRead && this.history.endId >= minId) return;
     // The client's first read is not local, because it pins the stream's incarnation, which a stale node might get
     // wrong.
     await this.update(first === '' ? undefined : 'local');
@@ -95,6 +101,18 @@ export class Load<State> {
     const earlier = this.history;
     await this.update(consistency);
     return !isSame(this.history, earlier);
+  }
+
+  /** Switches to the cached history if another call of this client has added events to it. Returns whether it did. */
+  catchUp(): boolean {
+    const { history } = this;
+    const cached = this.cache?.get(history.selector.key + this.token);
+    if (cached === undefined || !this.suitsCache(cached.history) || needsRead(cached)) return false;
+    if (cached.history.lastCounter <= history.lastCounter || cached.history.endId < history.endId) return false;
+    this.current = cached.history;
+    this.unseen = undefined;
+    this.origin = 'cache';
+    return true;
   }
 
   /** Moves the history back to an earlier end, unless its snapshot includes later events. */
@@ -116,10 +134,11 @@ export class Load<State> {
   /** Adds the events that were appended under {@link condition}. */
   appended(events: readonly NewEvent[], { eventId, lastId }: Receipt, timestampMs: number): void {
     const { history } = this;
-    const added = events.flatMap((event, at) => {
+    const added: Event[] = [];
+    for (const [at, event] of events.entries()) {
       const id = { counter: counter(eventId.counter + at), actor: eventId.actor };
-      return history.selector.matches(event) ? [storedAs(event, id, timestampMs)] : [];
-    });
+      if (history.selector.matches(event)) added.push(storedAs(event, id, timestampMs));
+    }
     this.current = extended(history, added, lastId);
     this.unseen = undefined;
     if (history.selector.isExact) this.store();
@@ -148,8 +167,7 @@ export class Load<State> {
     if (cached === undefined || !this.suitsCache(cached.history)) return true;
     this.current = cached.history;
     this.origin = 'cache';
-    // Before cluster version 5, a condition cannot detect that retention has removed events.
-    return cached.readsFirst > 0 || !selector.isExact || cached.history.erasureGeneration === undefined;
+    return needsRead(cached);
   }
 
   private async update(consistency: Reading['consistency'], keepBytes = Number.POSITIVE_INFINITY): Promise<void> {

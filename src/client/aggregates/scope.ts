@@ -33,15 +33,19 @@ export class Selector {
   readonly condition: ConditionTerms;
   /** Whether the condition covers every event that the filter selects. */
   readonly isExact: boolean;
-  /** A string that is the same for selectors with the same filter. */
-  readonly key: string;
+  private json: string | undefined;
   private query: Query | undefined;
 
   constructor(filter: QueryScope, condition: ConditionTerms, isExact = true) {
     this.filter = filter;
     this.condition = condition;
     this.isExact = isExact;
-    this.key = isExact ? JSON.stringify(condition) : JSON.stringify(filter);
+  }
+
+  /** A string that is the same for selectors with the same filter. */
+  get key(): string {
+    this.json ??= JSON.stringify(this.isExact ? this.condition : this.filter);
+    return this.json;
   }
 
   /** Whether an event that a command appends belongs to the aggregate. */

@@ -47,6 +47,7 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly pumpTask = new CoalescedTask(() => this.pump());
   /** Whether any call was abandoned since the last pump. */
   private hasAbandonedCalls = false;
+  private wasAnswered = false;
   private lastError: FlotillaError | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
   /** Created by `close`, and resolved once every call has settled. */
@@ -84,11 +85,12 @@ export class BatchSender implements ProduceLinkEvents {
     if (signal?.aborted === true) throw abortedBeforeSend();
     const { timeoutMs } = this.context;
     const call = new PendingCall(events, bytes, performance.now() + timeoutMs, terms);
+    const outcome = call.outcome();
     this.pending.add(call);
     this.deadlineTimer ??= setTimeout(() => this.expire(), timeoutMs);
-    if (signal !== undefined) this.abandonOnAbort(call, signal);
+    if (signal !== undefined) this.abandonOnAbort(call, outcome, signal);
     this.schedule();
-    return call.promise;
+    return outcome;
   }
 
   /** Stops accepting calls, waits for the pending ones to settle, and disconnects. */
@@ -161,7 +163,9 @@ export class BatchSender implements ProduceLinkEvents {
   private answered(requestId: number): Batch | undefined {
     const batch = this.pending.answered(requestId);
     this.answers.end();
-    if (this.pending.inFlightCount > 0) this.answers.begin();
+    // The next pump restarts the timer, once for all the responses in a message.
+    this.wasAnswered = true;
+    this.schedule();
     return batch;
   }
 
@@ -210,6 +214,8 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private pump(): void {
+    if (this.wasAnswered && this.pending.inFlightCount > 0) this.answers.begin();
+    this.wasAnswered = false;
     const nowMs = performance.now();
     const lateMs = this.connection.open === undefined ? 0 : nowMs + this.pace.marginMs(nowMs);
     if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasAbandonedCalls = true;
@@ -320,9 +326,9 @@ export class BatchSender implements ProduceLinkEvents {
     this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', cause));
   }
 
-  private abandonOnAbort(call: PendingCall, signal: AbortSignal): void {
+  private abandonOnAbort(call: PendingCall, outcome: Promise<Receipt>, signal: AbortSignal): void {
     const release = onAbort([signal], () => this.abandon(call));
-    call.promise.then(release, release);
+    outcome.then(release, release);
   }
 
   private abandon(call: PendingCall): void {
@@ -437,8 +443,9 @@ class ResponseTimer {
   }
 
   /** Starts the timer, unless it is running. Called when a batch has been written to the connection. */
-  readonly begin = (ms = this.overdueMs()): void => {
+  readonly begin = (timeoutMs?: number): void => {
     if (this.timer !== undefined) return;
+    const ms = timeoutMs ?? this.overdueMs();
     this.lateFromMs = performance.now() + ms / 2;
     this.wait(ms);
   };

@@ -15,7 +15,6 @@ export class PendingCall {
   readonly bytes: number;
   readonly deadlineMs: number;
   readonly terms: AppendTerms;
-  readonly promise: Promise<Receipt>;
   settled = false;
   /** Undefined until the call is assigned to a batch. */
   batch: Batch | undefined;
@@ -27,7 +26,14 @@ export class PendingCall {
     this.bytes = bytes;
     this.deadlineMs = deadlineMs;
     this.terms = terms;
-    this.promise = new Promise((resolve, reject) => {
+  }
+
+  /**
+   * Must be called once, before the call is settled. The call does not keep the promise, because garbage in the old
+   * generation may still refer to the call, and would then retain the receipt and a command's history.
+   */
+  outcome(): Promise<Receipt> {
+    return new Promise((resolve, reject) => {
       this.resolvePromise = resolve;
       this.rejectPromise = reject;
     });
@@ -39,6 +45,8 @@ export class PendingCall {
     this.settled = true;
     if (answer instanceof FlotillaError) this.rejectPromise(answer);
     else this.resolvePromise(answer);
+    this.resolvePromise = NOOP;
+    this.rejectPromise = NOOP;
     return true;
   }
 }

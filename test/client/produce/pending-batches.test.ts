@@ -27,7 +27,7 @@ test('a rejected batch is retried only while there is enough time for a response
   assert.ok(sendAndReject(pending, 899));
   assert.equal(sendAndReject(pending, 900), false, 'the last attempt would have an unknown outcome');
   const outcomes: (boolean | undefined)[] = [];
-  call.promise.catch(() => undefined);
+  call.outcome().catch(() => undefined);
   pending.expire(1000, (batch) => {
     outcomes.push(batch?.maybeProposed);
     return new FlotillaError('NO_LEADER', 'expired');
@@ -47,7 +47,7 @@ test('a first attempt, or a retry after an unknown outcome, may be sent close to
 test('a batch whose calls have all expired does not block later batches', () => {
   const { pending, call } = pendingWith(1000);
   assert.ok(sendAndReject(pending, 0));
-  call.promise.catch(() => undefined);
+  call.outcome().catch(() => undefined);
   pending.expire(1000, () => new FlotillaError('NO_LEADER', 'expired'));
   const later = new PendingCall([{ namespace: '/a', data: Buffer.from('2') }], 10, 2000);
   pending.add(later);
@@ -71,7 +71,8 @@ test('rejects calls above the hard limit with TOO_MANY_REQUESTS until others com
 
 test('a call settles once and ignores a second result', async () => {
   const call = new PendingCall([], 1, 0);
+  const outcome = call.outcome();
   assert.equal(call.settle(new FlotillaError('OUTCOME_UNKNOWN', 'first')), true);
   assert.equal(call.settle(new FlotillaError('NO_LEADER', 'second')), false);
-  await assert.rejects(call.promise, /first/);
+  await assert.rejects(outcome, /first/);
 });
