@@ -1,13 +1,15 @@
 import { readSync, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
+import { isMainThread } from 'node:worker_threads';
 import { Semaphore } from '../../async/index.js';
-import { removePath, renamePath, syncDirectory } from '../../platform/index.js';
+import { bindCachedRead, type CachedRead, removePath, renamePath, syncDirectory } from '../../platform/index.js';
 import { type DiskFile, type FileSystem, systemCodeOf } from './disk.js';
 import { InlineReads } from './inline-reads.js';
 
 const INLINE_READ_BYTES = 64 * 1024;
 const inlineReads = new InlineReads();
+let cachedRead: Promise<CachedRead | undefined> | undefined;
 
 /**
  * Limits this process's concurrent database and file reads in libuv's thread pool. Writes need those threads too, and
@@ -29,7 +31,9 @@ export const nodeFiles: FileSystem = {
   },
   async openFile(path) {
     const handle = await orUndefined(open(path, 'r+'));
-    return handle === undefined ? undefined : new NodeFile(handle);
+    // The merge thread may wait for the device.
+    if (isMainThread) cachedRead ??= bindCachedRead(INLINE_READ_BYTES);
+    return handle === undefined ? undefined : new NodeFile(handle, await cachedRead);
   },
   rename: renamePath,
   remove: removePath,
@@ -42,14 +46,21 @@ export const nodeFiles: FileSystem = {
 
 class NodeFile implements DiskFile {
   private readonly handle: FileHandle;
+  /** Undefined if the system or the file system cannot report a page cache miss. Reads are then timed instead. */
+  private readCached: CachedRead | undefined;
 
-  constructor(handle: FileHandle) {
+  constructor(handle: FileHandle, readCached: CachedRead | undefined) {
+    this.readCached = readCached;
     this.handle = handle;
   }
 
   readInline(bytes: number, position: number): Uint8Array | undefined {
+    if (bytes > INLINE_READ_BYTES) return undefined;
+    const cached = this.readCached?.(this.handle.fd, bytes, position) ?? 'unsupported';
+    if (cached !== 'unsupported') return cached === 'miss' ? undefined : cached;
+    this.readCached = undefined;
     const startMs = performance.now();
-    if (bytes > INLINE_READ_BYTES || !inlineReads.areAllowed(startMs)) return undefined;
+    if (!inlineReads.areAllowed(startMs)) return undefined;
     const content = Buffer.allocUnsafe(bytes);
     const length = readSync(this.handle.fd, content, 0, bytes, position);
     inlineReads.record(startMs, performance.now());

@@ -52,7 +52,8 @@ export class OpenFiles {
     entry.readers++;
     try {
       entry.file ??= await entry.opening;
-      return await entry.file?.read(bytes, position);
+      // The pages may have arrived while this read was queued.
+      return entry.file?.readInline?.(bytes, position) ?? (await entry.file?.read(bytes, position));
     } finally {
       if (entry.file === undefined && !entry.isEvicted) this.close(path);
       entry.readers--;
