@@ -72,9 +72,13 @@ export class ByteSink {
     return new Uint8Array(this.buffer.buffer, Math.min(start, this.end), Math.max(0, this.end - start));
   }
 
+  copyTo(target: ByteSink): void {
+    target.append(this.buffer, 0, this.end);
+  }
+
   /** Appends the content to `target`, and clears this sink. */
   moveTo(target: ByteSink): void {
-    target.append(this.buffer, 0, this.end);
+    this.copyTo(target);
     this.clear();
   }
 
@@ -93,6 +97,22 @@ export class ByteSink {
     const { buffer, end } = this;
     for (let at = 0; at < text.length; at++) buffer[end + at] = text.charCodeAt(at);
     this.end = end + text.length;
+  }
+
+  /** Writes short ASCII text with a length prefix. Returns false, and writes nothing, for any other text. */
+  shortAscii(text: string): boolean {
+    const { length } = text;
+    if (length >= 0x80) return false;
+    this.reserve(1 + length);
+    const { buffer, end } = this;
+    buffer[end] = length;
+    for (let at = 0; at < length; at++) {
+      const unit = text.charCodeAt(at);
+      if (unit >= 0x80) return false;
+      buffer[end + 1 + at] = unit;
+    }
+    this.end = end + 1 + length;
+    return true;
   }
 
   uint16(value: number): void {

@@ -72,7 +72,7 @@ export function lowerBound(sorted: SortedEntries, key: string, index: number): n
  */
 const DIGIT_BYTES = 4;
 const POSITIONS = 2 ** 20;
-const INSERTION_SORT_MAX = 12;
+const INSERTION_SORT_MAX = 16;
 
 /** Sorts entries by key with a stable radix sort. All keys must agree in their first `depth` bytes. */
 export function sortEntries(bytes: Uint8Array, entries: Uint32Array, start = 0, end = entries.length, depth = 0): void {
@@ -98,16 +98,47 @@ export function sortEntries(bytes: Uint8Array, entries: Uint32Array, start = 0, 
   }
 }
 
+/**
+ * Merges two sorted lists of entries. Among equal keys, those of `older` come first. It compares keys only a few times
+ * per entry of `newer`, so adding a short list to a long one costs little more than a copy.
+ */
+export function mergeEntries(bytes: Uint8Array, older: Uint32Array, newer: Uint32Array): Uint32Array {
+  const merged = new Uint32Array(older.length + newer.length);
+  const stride = Math.ceil(older.length / (newer.length + 1));
+  let taken = 0;
+  for (let at = 0; at < newer.length; at++) {
+    const entry = newer[at] ?? 0;
+    let low = taken;
+    while (low + stride < older.length && !isLess(bytes, entry, older[low + stride] ?? 0, 0)) low += stride;
+    for (let high = Math.min(low + stride, older.length); low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (isLess(bytes, entry, older[middle] ?? 0, 0)) high = middle;
+      else low = middle + 1;
+    }
+    for (; taken < low; taken++) merged[taken + at] = older[taken] ?? 0;
+    merged[taken + at] = entry;
+  }
+  for (; taken < older.length; taken++) merged[taken + newer.length] = older[taken] ?? 0;
+  return merged;
+}
+
+/** Compares the keys of two entries that agree in their first `depth` bytes. */
+function isLess(bytes: Uint8Array, left: number, right: number, depth: number): boolean {
+  const leftLength = keyEnd(bytes, left) - left;
+  const rightLength = keyEnd(bytes, right) - right;
+  const end = Math.min(leftLength, rightLength);
+  for (let at = 2 + depth; at < end; at++) {
+    const difference = (bytes[left + at] ?? 0) - (bytes[right + at] ?? 0);
+    if (difference !== 0) return difference < 0;
+  }
+  return leftLength < rightLength;
+}
+
 function insertionSort(bytes: Uint8Array, entries: Uint32Array, start: number, end: number, depth: number): void {
   for (let next = start + 1; next < end; next++) {
     const entry = entries[next] ?? 0;
     let at = next;
-    for (; at > start; at--) {
-      const other = entries[at - 1] ?? 0;
-      const shared = firstDifference(bytes, other, entry, depth, Number.POSITIVE_INFINITY);
-      if (shared === Number.POSITIVE_INFINITY || digitOf(bytes, other, shared) < digitOf(bytes, entry, shared)) break;
-      entries[at] = other;
-    }
+    for (; at > start && isLess(bytes, entry, entries[at - 1] ?? 0, depth); at--) entries[at] = entries[at - 1] ?? 0;
     entries[at] = entry;
   }
 }

@@ -1,6 +1,6 @@
 import { assert, ByteSink, ByteSource, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
-import { compareKeyAt, keyAt, keyEnd, lowerBound, sortEntries } from './entries.js';
+import { compareKeyAt, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
 import { addIdempotencyKeys } from './idempotency-keys.js';
 import { UNLISTED_TAGS } from './keys.js';
 import {
@@ -22,7 +22,8 @@ import { addSnapshotKey } from './snapshot-keys.js';
 /** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
-const GROUP_RATIO = 4;
+const GROUP_RATIO = 32;
+const HEADROOM = 9 / 8;
 const POSTINGS_AT_ONCE = 1024;
 const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
@@ -39,8 +40,8 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   logBytes = 0;
   hasUnlistedTags = false;
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
-  private readonly entries = new ByteSink();
-  private readonly postings = new ByteSink();
+  private readonly entries: ByteSink;
+  private readonly postings: ByteSink;
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
   private readonly groups: Uint32Array[] = [];
@@ -49,8 +50,10 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   private bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
 
-  /** Starts a table for the records after `tail`. */
-  constructor(tail: LogTail, purgedThrough: number) {
+  /** Starts a table for the records after `tail`. With `like`, it has room for as much as that table holds. */
+  constructor(tail: LogTail, purgedThrough: number, like?: MemoryTable) {
+    this.entries = new ByteSink(like && Math.ceil(HEADROOM * like.entries.byteLength));
+    this.postings = new ByteSink(like && Math.ceil(HEADROOM * like.postings.byteLength));
     this.after = tail.index;
     this.firstCounter = tail.nextCounter;
     this.tail = tail;
@@ -154,16 +157,17 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
     return this.sortedCount === this.offsets.length ? this.groups : this.sort(GROUP_RATIO);
   }
 
-  /** Sorts the new entries, together with the groups that are less than `ratio` times as long. */
+  /** Sorts the new entries, and merges them with the groups that are less than `ratio` times as long. */
   private sort(ratio: number): readonly Uint32Array[] {
     const { groups, offsets, entries, postings } = this;
-    let count = offsets.length - this.sortedCount;
-    while ((groups.at(-1)?.length ?? Number.POSITIVE_INFINITY) < ratio * (count + 1))
-      count += groups.pop()?.length ?? 0;
-    const group = new Uint32Array(offsets.slice(offsets.length - count));
+    let group: Uint32Array = new Uint32Array(offsets.slice(this.sortedCount));
     this.bytes = Buffer.from(entries.bytes.buffer, 0, entries.byteLength);
     this.postingBytes = Buffer.from(postings.bytes.buffer, 0, postings.byteLength);
     sortEntries(this.bytes, group);
+    for (let older = groups.at(-1); older && older.length < ratio * (group.length + 1); older = groups.at(-1)) {
+      group = mergeEntries(this.bytes, older, group);
+      groups.pop();
+    }
     groups.push(group);
     this.sortedCount = offsets.length;
     return groups;

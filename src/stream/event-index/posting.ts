@@ -68,10 +68,10 @@ export function writeRecordPosting(sink: ByteSink, index: number, first = 0, val
   writePosting(sink, { index, count: 1, first, last: first, firstActor: 0, lastActor: 0 }, FORMS.value, value);
 }
 
-/** Writes a posting that contains copies of events, and empties `rows`, which holds them. */
+/** Writes a posting that contains the copies of events in `rows`. */
 export function writeRowsPosting(sink: ByteSink, bounds: Pick<Posting, 'index' | 'count'>, rows: ByteSink): void {
   writeStart(sink, bounds, FORMS.rows, rows.byteLength);
-  rows.moveTo(sink);
+  rows.copyTo(sink);
 }
 
 function writeStart(

@@ -31,7 +31,9 @@ export interface QueryPlan {
 export const UNLISTED_CHOICE: readonly KeySet[] = [{ ranges: [exactRange(UNLISTED_TAGS)] }];
 
 export function planOf({ namespaces, items }: Query): QueryPlan {
-  const choices: (readonly KeySet[])[] = items?.map((item) => keySetsOf(item, namespaces)) ?? [[namespaceKeys(namespaces)]];
+  const choices: (readonly KeySet[])[] = items?.map((item) => keySetsOf(item, namespaces)) ?? [
+    [namespaceKeys(namespaces)],
+  ];
   if (choices.some(([first]) => first?.namespaces !== undefined && spansAll(first.namespaces)))
     return { choices: [[namespaceKeys(namespaces)]], isWide: true };
   if (items?.some(({ tags }) => tags.length > 0)) choices.push(UNLISTED_CHOICE);

@@ -78,6 +78,8 @@ export class RecordKeys {
   private readonly tagged = new KeyEvents(UNLISTED_TAGS);
   private eventBytes = 0;
   private work = 0;
+  /** Set while `rows` holds only this event, with its namespace. */
+  private encodedCounter: number | undefined;
 
   constructor(record: LogRecord, sink: PostingSink) {
     this.record = record;
@@ -206,6 +208,15 @@ export class RecordKeys {
 
   private copy(events: KeyEvents, withNamespaces: boolean): void {
     const { key, counters } = events;
+    const only = withNamespaces && counters.length === 1 ? counters[0] : undefined;
+    // The keys of one event's tags are consecutive, and often have the same content.
+    if (only === undefined || only !== this.encodedCounter) this.encode(counters, withNamespaces);
+    this.encodedCounter = only;
+    writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);
+    events.isCopied = true;
+  }
+
+  private encode(counters: readonly number[], withNamespaces: boolean): void {
     let namespace: string | undefined;
     rows.clear();
     for (const counter of counters) {
@@ -215,8 +226,6 @@ export class RecordKeys {
       ({ namespace } = event);
       writeRow(rows, event);
     }
-    writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);
-    events.isCopied = true;
   }
 
   /**
@@ -251,6 +260,8 @@ export class RecordKeys {
     this.work += counters.length;
     if (this.work < EVENTS_AT_ONCE) return false;
     this.work = 0;
+    // Another stream may use `rows` in the meantime.
+    this.encodedCounter = undefined;
     return true;
   }
 }

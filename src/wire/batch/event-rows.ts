@@ -25,7 +25,6 @@ const DELIVER_AT = 32;
 const TAGS = 64;
 
 const JSON_TYPE = 'application/json';
-const NOT_ASCII = /[\u0080-\uffff]/;
 const attributes = new ByteSink();
 /** Rows up to this size are joined in a reused buffer. */
 const REUSED_BYTES = 256 * 1024;
@@ -87,11 +86,7 @@ function writeAttributes(sink: ByteSink, { parentId, type, contentType, metadata
 }
 
 function writeText(sink: ByteSink, text: string): void {
-  if (NOT_ASCII.test(text)) sink.prefixed(Buffer.from(text));
-  else {
-    sink.varint(text.length);
-    sink.latin1(text);
-  }
+  if (!sink.shortAscii(text)) sink.prefixed(Buffer.from(text));
 }
 
 /** Encodes events that are in ascending order. */
