@@ -1,4 +1,5 @@
-import { type History, memoryOf } from './history.js';
+import { memoryOf } from './copied-event.js';
+import type { History } from './history.js';
 
 /** The approximate memory used by a cache entry, excluding its key and events. */
 const ENTRY_OVERHEAD_BYTES = 800;

@@ -5,12 +5,12 @@ import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions, ReadStarted } from '../read/read-options.js';
 import { warnOnce } from '../warnings.js';
+import { memoryOf } from './copied-event.js';
 import {
   afterIdOf,
   detached,
   extended,
   type History,
-  memoryOf,
   oldestOf,
   ReplayedEvent,
   type StoredSnapshot,

@@ -1,10 +1,8 @@
 import { actorId, counter } from '../../base/index.js';
-import { dueMsOf, type EventId, encodeSchedule, type NewEvent, sizeOf, withTags } from '../../event/index.js';
-import { copiedEvent, Event } from '../read/event.js';
+import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.js';
+import { Event } from '../read/event.js';
+import { copiedEvent } from './copied-event.js';
 import type { Selector } from './scope.js';
-
-/** The approximate memory used by an event in a history, excluding its strings and data. */
-const EVENT_OVERHEAD_BYTES = 400;
 
 export interface StoredSnapshot {
   readonly bytes: Uint8Array;
@@ -67,7 +65,7 @@ export function extended(history: History, added: readonly Event[], endId: strin
   return {
     selector: history.selector,
     snapshot: history.snapshot,
-    events: added.length === 0 ? history.events : history.events.concat(added),
+    events: added.length === 0 ? history.events : [...history.events, ...added],
     count: history.count + added.length,
     lastCounter: added.at(-1)?.counter ?? history.lastCounter,
     endId: endId > history.endId ? endId : history.endId,
@@ -116,10 +114,4 @@ export function storedAs(event: NewEvent, id: EventId, timestampMs: number): Eve
   const deliverAt = dueMsOf(encodeSchedule(event), timestampMs) || undefined;
   const stored = { id, timestampMs, namespace, data, parentId, type, contentType, metadata, deliverAt };
   return copiedEvent(withTags(stored, event.tags && [...new Set(event.tags)].sort()));
-}
-
-export function memoryOf(events: readonly Event[]): number {
-  let bytes = 0;
-  for (const event of events) bytes += EVENT_OVERHEAD_BYTES + sizeOf(event as Omit<Event, 'parentId' | 'deliverAt'>);
-  return bytes;
 }

@@ -1,4 +1,3 @@
-import { isAscii } from 'node:buffer';
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js';
@@ -168,17 +167,6 @@ export function plainEvent(event: PlainEvent): Event {
   return new Event(new SingleEvent(event), 0, event.id.counter, event.id.actor, event.timestampMs);
 }
 
-/** Larger data is kept outside the JavaScript heap. */
-const TEXT_BYTES_MAX = 1024;
-const NO_DATA = new Uint8Array(0);
-
-/** Like {@link plainEvent}, but with a copy of the data. */
-export function copiedEvent(event: PlainEvent): Event {
-  const { id, data, timestampMs } = event;
-  if (data.byteLength > TEXT_BYTES_MAX || !isAscii(data)) return plainEvent({ ...event, data: new Uint8Array(data) });
-  return new Event(new TextEvent(event), 0, id.counter, id.actor, timestampMs);
-}
-
 export function nonDurableEvent(event: PlainNonDurableEvent): Event {
   return new Event(new SingleEvent(event), 0, 0, 0, event.timestampMs);
 }
@@ -224,28 +212,6 @@ class SingleEvent implements EventSource {
 
   eventAt(_: number, id: EventId): PlainEvent {
     return { ...this.event, id };
-  }
-}
-
-/** Holds ASCII data as a string, which is cheaper to allocate than a buffer and can be parsed without decoding. */
-class TextEvent extends SingleEvent {
-  private readonly text: string;
-
-  constructor(event: PlainEvent) {
-    super({ ...event, data: NO_DATA });
-    this.text = utf8.decode(event.data);
-  }
-
-  textOf(): string {
-    return this.text;
-  }
-
-  override dataOf(): PlainEvent['data'] {
-    return Buffer.from(this.text, 'latin1');
-  }
-
-  override eventAt(position: number, id: EventId): PlainEvent {
-    return { ...super.eventAt(position, id), data: this.dataOf() };
   }
 }
 

@@ -14,6 +14,9 @@ export class OutdatedGuard extends FlotillaError {
   }
 }
 
+/** Shared, because the caller only retries, and capturing a stack trace costs more than the lookup. */
+const LOOK_UP_AGAIN: Decision = { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
+
 /**
  * Enforces append conditions on the leader. Each command carries the result of checking the log up to some record, and
  * this class checks the records appended since, whether applied or not. A condition that passes both checks stays
@@ -32,21 +35,19 @@ export class GuardAdmission {
   decide({ conditions, through, brokenBy, refusal, skipsLookup }: Guard, appliedIndex: LogIndex): Decision {
     this.begin ??= appliedIndex;
     if (this.begin > appliedIndex && through < this.begin) return { kind: 'wait', index: this.begin };
-    if (through < this.begin) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
+    if (through < this.begin) return LOOK_UP_AGAIN;
     if (refusal !== undefined) return { kind: 'refuse', error: refusal, isCertain: true };
     const looking = this.recent.findViolation(conditions, through).next();
     // Too much was appended since the check to scan it here, where it blocks all other commands. Once those records are
     // applied, the caller checks them in the background.
     if (looking.done !== true)
-      return appliedIndex > through
-        ? { kind: 'refuse', error: new OutdatedGuard(), isCertain: true }
-        : { kind: 'wait', index: logIndex(appliedIndex + 1) };
+      return appliedIndex > through ? LOOK_UP_AGAIN : { kind: 'wait', index: logIndex(appliedIndex + 1) };
     const since = looking.value;
     const settled = since !== undefined && since.index > appliedIndex ? brokenBy : later(since, brokenBy);
     if (settled !== undefined) return conditionFailed(settled);
     if (since === undefined) return { kind: 'append' };
     // An applied conflict may precede the unapplied one. Without it, a steady writer could defer this command forever.
-    if (skipsLookup) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
+    if (skipsLookup) return LOOK_UP_AGAIN;
     return { kind: 'wait', index: since.index };
   }
 

@@ -178,13 +178,24 @@ class ItemSearch {
   *byNamespace(part: Part): Work<NewestEvent | undefined> {
     const { namespaces, condition } = this;
     let found: NewestEvent | undefined;
-    for (const name of part.namesFor(this.sought, condition.afterCounter)) {
+    for (const name of this.candidatesIn(part)) {
       const known = part.newestOf(name);
       if (known === undefined || !this.isNew(known.event)) continue;
       if (this.isDue(name.length * condition.steps)) yield;
       if (namespaces.matches(name)) found = later(found, newestOfTypes(known, this.item.types, condition.afterCounter));
     }
     return found;
+  }
+
+  /** The namespaces of a part among which the newest match must be. */
+  private candidatesIn(part: Part): Iterable<string> {
+    const { names, paths } = this.sought;
+    const newest = part.newestBelow(paths, this.condition.afterCounter).map(({ namespace }) => namespace);
+    if (newest.length === 0) return names;
+    // If the newest event below a path matches, as it does for a subtree, the older ones do not matter.
+    const isEnough =
+      newest.length === 1 && this.item.types.length === 0 && newest.every((name) => this.namespaces.matches(name));
+    return isEnough ? [...names, ...newest] : part.allNames;
   }
 
   *byTags(part: Part): Work<NewestEvent | undefined> {
@@ -336,16 +347,21 @@ class Part {
   }
 
   mayHold({ marks, paths }: SoughtNames, afterCounter: number): boolean {
-    return marks.some((mark) => this.isMarked(mark)) || this.hasEventsBelow(paths, afterCounter);
+    if (marks.some((mark) => this.isMarked(mark))) return true;
+    return paths.some((path) => (this.lastBelow(path)?.counter ?? 0) > afterCounter);
   }
 
-  /** The namespaces that might match a filter. */
-  namesFor({ names, paths }: SoughtNames, afterCounter: number): Iterable<string> {
-    return this.hasEventsBelow(paths, afterCounter) ? this.names.keys() : names;
+  get allNames(): Iterable<string> {
+    return this.names.keys();
   }
 
-  private hasEventsBelow(paths: readonly string[], afterCounter: number): boolean {
-    return paths.some((path) => path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter);
+  /** The newest event below each path, if it is after the counter. */
+  newestBelow(paths: readonly string[], afterCounter: number): NewestEvent[] {
+    return paths.flatMap((path) => this.lastBelow(path) ?? []).filter((event) => event.counter > afterCounter);
+  }
+
+  private lastBelow(path: string): NewestEvent | undefined {
+    return path === '' ? this.last : this.paths.get(path);
   }
 
   private isMarked(mark: number): boolean {

@@ -1,0 +1,89 @@
+import { isAscii } from 'node:buffer';
+import { type EventId, type Event as PlainEvent, sizeOf, withTags } from '../../event/index.js';
+import { Event, type EventSource, plainEvent } from '../read/event.js';
+
+/** The approximate memory that an event uses besides the bytes of its strings and data. */
+const OVERHEAD_BYTES = { plain: 400, compact: 200, parent: 40, tag: 48 };
+/** Larger data is kept outside the JavaScript heap. */
+const TEXT_BYTES_MAX = 1024;
+
+/** Wraps an event with a copy of its data, for a history that outlives the original. */
+export function copiedEvent(event: PlainEvent): Event {
+  const { id, data, timestampMs, metadata, deliverAt } = event;
+  if (metadata === undefined && deliverAt === undefined && data.byteLength <= TEXT_BYTES_MAX && isAscii(data))
+    return new Event(new CompactEvent(event), 0, id.counter, id.actor, timestampMs);
+  return plainEvent({ ...event, data: new Uint8Array(data) });
+}
+
+export function memoryOf(events: readonly Event[]): number {
+  let bytes = 0;
+  for (const event of events) {
+    if (event.source instanceof CompactEvent) bytes += event.source.memoryBytes;
+    else bytes += OVERHEAD_BYTES.plain + sizeOf(event as Omit<Event, 'parentId' | 'deliverAt'>);
+  }
+  return bytes;
+}
+
+/** Holds ASCII data as a string, which is smaller than a buffer and can be parsed without decoding. */
+class CompactEvent implements EventSource {
+  readonly memoryBytes: number;
+  private readonly namespace: string;
+  private readonly text: string;
+  private readonly parentId: PlainEvent['parentId'];
+  private readonly type: PlainEvent['type'];
+  private readonly contentType: PlainEvent['contentType'];
+  private readonly tags: PlainEvent['tags'];
+
+  constructor(event: PlainEvent) {
+    const { data, parentId, tags } = event;
+    const { compact, parent, tag } = OVERHEAD_BYTES;
+    this.memoryBytes = compact + (parentId ? parent : 0) + tag * (tags?.length ?? 0) + sizeOf(event);
+    this.namespace = event.namespace;
+    this.text = Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('latin1');
+    this.parentId = parentId;
+    this.type = event.type;
+    this.contentType = event.contentType;
+    this.tags = tags;
+  }
+
+  namespaceOf(): string {
+    return this.namespace;
+  }
+
+  textOf(): string {
+    return this.text;
+  }
+
+  dataOf(): Uint8Array {
+    return Buffer.from(this.text, 'latin1');
+  }
+
+  parentOf(): PlainEvent['parentId'] {
+    return this.parentId;
+  }
+
+  typeOf(): PlainEvent['type'] {
+    return this.type;
+  }
+
+  contentTypeOf(): PlainEvent['contentType'] {
+    return this.contentType;
+  }
+
+  metadataOf(): undefined {
+    return undefined;
+  }
+
+  tagsOf(): PlainEvent['tags'] {
+    return this.tags;
+  }
+
+  deliverAtOf(): undefined {
+    return undefined;
+  }
+
+  eventAt(_: number, id: EventId, timestampMs: number): PlainEvent {
+    const { parentId, namespace, type, contentType, tags } = this;
+    return withTags({ id, parentId, namespace, timestampMs, data: this.dataOf(), type, contentType }, tags);
+  }
+}
