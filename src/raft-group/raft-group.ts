@@ -407,7 +407,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
       this.forward(command).then(resolve, reject);
     this.compactor.cut();
     this.members.notice();
-    this.replicator.planCommitNotices();
+    this.replicator.planCommitNotices(this.proposer.isBusy);
     for (const listener of this.listeners) listener.turned?.();
     this.deadline.set(this.core.nextDeadlineMs);
   }

@@ -59,11 +59,14 @@ export class Replicator {
    * commit notice after a short delay. A message per entry would be expensive, and no response to a producer waits for
    * the notice.
    */
-  planCommitNotices(): void {
+  planCommitNotices(isBusy: boolean): void {
     const { core, clock, deadlines } = this.parts;
-    if (this.areNoticesPlanned || !core.owesCommitNotices) return;
-    this.areNoticesPlanned = true;
-    this.notices.set(deadlines.coalesced(clock.nowMs() + LIMITS.commitNoticeMs, LIMITS.commitNoticePeriodMs));
+    if (this.areNoticesPlanned === core.owesCommitNotices) return;
+    this.areNoticesPlanned = !this.areNoticesPlanned;
+    const dueMs = clock.nowMs() + (isBusy ? LIMITS.busyCommitNoticeMs : LIMITS.commitNoticeMs);
+    this.notices.set(
+      this.areNoticesPlanned ? deadlines.coalesced(dueMs, LIMITS.commitNoticePeriodMs) : Number.POSITIVE_INFINITY,
+    );
   }
 
   stop(): void {

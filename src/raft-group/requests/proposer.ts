@@ -8,11 +8,15 @@ import type { TimeStamp } from '../time/group-time.js';
 import type { AdmissionQueue } from './admission-queue.js';
 import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.js';
 
+const BUSY_COMMANDS = 8;
+
 /**
  * Appends commands to the leader's log and reports their outcomes. If their kind allows it, commands that arrive in one
  * event loop iteration share an entry. There is no linger timer.
  */
 export class Proposer<C extends Command, M extends StateMachine> {
+  /** Whether many commands shared the last entry. */
+  isBusy = false;
   private readonly parts: Pick<
     GroupParts<C, M>,
     'self' | 'kind' | 'core' | 'log' | 'clock' | 'inbox' | 'observer' | 'activeVersion' | 'time' | 'settings'
@@ -169,6 +173,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
       (payload, { nextCounter }) =>
         machine.write(payload, commands, { firstCounter: nextCounter, timestampMs: stamp?.timestampMs ?? 0 }),
     );
+    this.isBusy = proposals.length >= BUSY_COMMANDS;
     this.pending.add({ index, term: core.term, firstCounter, proposals });
   }
 
