@@ -25,7 +25,9 @@ const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
-    if (totalBytes > HEAP_BYTES) return '--optimize-for-size --heap-growing-percent=30';
+    // The young generation may have outgrown its target during startup.
+    if (totalBytes - Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES) > HEAP_BYTES)
+      return '--optimize-for-size --heap-growing-percent=30';
     return `--no-optimize-for-size --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
   });
 }
@@ -51,6 +53,14 @@ function setAfterCollections(choose: () => string): void {
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
   setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * SEMI_SPACE_BYTES ? 2 : 1}`);
+}
+
+/**
+ * Collects the young generation on the main thread. A collection takes about a millisecond, so helper threads cost
+ * more CPU time than they save, and on a busy machine the main thread would wait for them to be scheduled.
+ */
+export function scavengeWithoutThreads(): void {
+  setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping');
 }
 
 function youngBytes(): number {

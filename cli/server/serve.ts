@@ -17,7 +17,13 @@ import { collect } from '../command-word.js';
 import { acceptSupervision } from '../dev/supervised-node.js';
 import { EXIT, printError } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
-import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
+import {
+  collectAfterBursts,
+  keepHeapBounded,
+  keepYoungGenerationSmall,
+  optimiseEarly,
+  scavengeWithoutThreads,
+} from './heap.js';
 import { stopRequest } from './stop-requests.js';
 
 /** `flotilla serve`: runs a node, then exits the process. Its options are defined in src/node/config. */
@@ -89,6 +95,7 @@ async function serve(flags: Flags): Promise<number> {
   });
   if ('config' in resolution) {
     keepYoungGenerationSmall();
+    scavengeWithoutThreads();
     keepHeapBounded();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
