@@ -19,8 +19,12 @@ export class AdaptiveTimeout {
   }
 
   get ms(): number {
-    const usualMs = performance.now() < this.lengthenedUntilMs ? this.lengthenedMs : LIMITS.clientOverdueMs;
+    const usualMs = this.isLengthened ? this.lengthenedMs : LIMITS.clientOverdueMs;
     return Math.max(usualMs, this.firstContact?.minTimeoutMs ?? 0);
+  }
+
+  private get isLengthened(): boolean {
+    return this.lengthenedUntilMs > 0 && performance.now() < this.lengthenedUntilMs;
   }
 
   /** The timeout for responses that need a leader. It is long enough for a failed leader to be replaced. */
@@ -30,7 +34,7 @@ export class AdaptiveTimeout {
 
   /** Records a timely response, which shows that the network is not slow. */
   recordResponse(): void {
-    if (performance.now() >= this.lengthenedUntilMs) this.consecutiveTimeouts = 0;
+    if (!this.isLengthened) this.consecutiveTimeouts = 0;
   }
 
   /** Records that an attempt failed after `waitedMs` without a response. */

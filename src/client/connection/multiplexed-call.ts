@@ -78,6 +78,7 @@ export class MultiplexedCall {
     this.isEnded = true;
     this.failure = failure;
     this.onEnd?.();
+    this.onEnd = undefined;
     this.wakeReader();
   }
 

@@ -14,13 +14,19 @@ export interface ReadTarget {
 /** This many consecutive reads go to the same node, so that they can still share messages. */
 const RUN_READS = 8;
 
+/**
+ * One in this many concurrent reads goes to a replica even under light load. A replica that has served no reads would
+ * otherwise have to compile its code and fill its caches just when a burst needs it.
+ */
+const WARMING_INTERVAL = 4;
+
 /** The list of replicas is requested after this many reads, so that a client with few reads never spreads them. */
 const READS_PER_LISTING = 32;
 const LISTING_INTERVAL_MS = 1000;
 const LISTING_LIFETIME_MS = 5000;
 
 /**
- * Chooses the node for each small read of one stream. The client's preferred node, called the home node, serves all of
+ * Chooses the node for each small read of one stream. The client's preferred node, called the home node, serves most of
  * them unless it is busy or has many in flight. Further reads then go to the replicas that the home node has listed.
  */
 export class ReadSpreader {
@@ -30,6 +36,7 @@ export class ReadSpreader {
   private listedMs = Number.NEGATIVE_INFINITY;
   private refreshedMs = Number.NEGATIVE_INFINITY;
   private readsSinceRefresh = 0;
+  private concurrentReads = 0;
 
   homeAt(address: string): ReadTarget {
     if (address !== this.home.address) {
@@ -66,8 +73,13 @@ export class ReadSpreader {
     // Spread local reads only if the home node is the leader, which is never behind a replica. A follower could later
     // return fewer events than the replica just did.
     if (nowMs > this.listedMs + LISTING_LIFETIME_MS || (isLocal && !listing.isLeader)) return home;
+    // A local read usually precedes an append, and a replica would first have to learn of this client's last commit.
+    if (isLocal && !listing.isBusy) return home;
     let best = home;
-    let leastRuns = runsOf(home) + Number(listing.isBusy);
+    const isLight = home.inFlight > 1 && runsOf(home) === 0;
+    const warms = isLight && ++this.concurrentReads % WARMING_INTERVAL === 0;
+    if (warms) this.replicas = [...this.replicas.slice(1), ...this.replicas.slice(0, 1)];
+    let leastRuns = runsOf(home) + Number(listing.isBusy || warms);
     for (const replica of this.replicas) {
       if (runsOf(replica) >= leastRuns) continue;
       if (replica.state === 'unknown' && nowMs >= replica.avoidedUntilMs) probe(replica);

@@ -86,7 +86,7 @@ export class RetryState {
   /** Whether the last failure is retried without a time limit. */
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
-  private attemptStartMs: number | undefined = performance.now();
+  private attemptStartMs: number | undefined = this.lastProgressMs;
   private hasResponded = false;
   /** The most informative error so far, which is reported if the call times out. */
   private bestFailure: FlotillaError | undefined;

@@ -23,10 +23,10 @@ type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
 const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.EventService/Read' } as const;
 
 /**
- * The number of reads that start per event loop turn. Reads that start together also finish together, so staggering
+ * The number of reads and gets that start at once. Reads that start together also finish together, so staggering
  * them lets the client and the node work in parallel.
  */
-const READS_PER_TURN = 16;
+const READS_PER_TURN = 32;
 
 /** An upper estimate of the encoded size of a `CallAnswer`, excluding its response and error message. */
 const RESPONSE_OVERHEAD_BYTES = 32;
@@ -108,8 +108,8 @@ class MultiplexSession {
     let reads = 0;
     for (const [at, { callId, action, creditBytes }] of commands.entries()) {
       if (this.isClosed) return undefined;
-      if (action?.$case === 'read' && ++reads > READS_PER_TURN)
-        return nextTurn().then(() => this.executeStaggered(commands.slice(at)));
+      if ((action?.$case === 'read' || action?.$case === 'get') && ++reads > READS_PER_TURN)
+        return afterResponses().then(() => this.executeStaggered(commands.slice(at)));
       if (action === undefined) this.calls.get(callId)?.addCredit(creditBytes);
       else if (action.$case === 'cancel') this.calls.get(callId)?.cancel();
       else this.start(callId, action, creditBytes);
@@ -186,6 +186,12 @@ class MultiplexSession {
     this.calls.delete(id);
     void this.answers.add({ callId: id, response, done: true, failure });
   }
+}
+
+/** Responses are packed into a message in the next turn, and Node.js writes that to the socket in the turn after. */
+async function afterResponses(): Promise<void> {
+  await nextTurn();
+  await nextTurn();
 }
 
 function sizeOf({ response, failure }: proto.CallAnswer): number {

@@ -1,5 +1,5 @@
 import { runSliced } from '../../async/index.js';
-import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, counter, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, type EventId, plainLengthOf, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
@@ -80,7 +80,7 @@ export class ReadSession {
     const { plan, stream, reader, chunks } = this;
     if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
-    const end = await this.findEnd();
+    const end = plan.consistency === 'local' ? this.localEnd : await this.findEnd();
     const { erasureGeneration } = stream;
     if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
@@ -88,16 +88,17 @@ export class ReadSession {
     const whole = await resolveRange(stream, plan, end.index, reader);
     const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
-    await this.sink.send({
+    const sending = this.sink.send({
       kind: 'started',
       incarnation: stream.group.incarnation,
-      endId: await this.endId(end.index),
+      endId: this.cachedEndId(end.index) ?? (await this.endId(end.index)),
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
       ...(erasureGeneration !== undefined && { erasureGeneration }),
       ...(snapshot && { snapshot }),
       ...(targets && { targets }),
     });
+    if (sending !== undefined) await sending;
     try {
       if (!mayBeShort(plan) || !(await this.sendShort(range, end.index))) await this.send(range, latest);
     } catch (error) {
@@ -155,20 +156,28 @@ export class ReadSession {
   /** Returns the current end of the stream, confirmed by a majority if the read's consistency level calls for it. */
   private async findEnd(): Promise<CommittedEnd> {
     const { plan, stream } = this;
-    if (await this.isLocalEnough()) return { index: stream.group.commitIndex, confirmed: false };
+    if (plan.tail && (await this.isLocalEnough())) return this.localEnd;
     if (plan.consistency === 'confirmed') return { index: await stream.group.confirmReadIndex(), confirmed: true };
     return await committedEnd(stream);
   }
 
   /**
-   * Whether the local commit index is sufficient. A plain tail has no end to confirm, unless it starts after an event
+   * Whether a tail can use the local commit index. A plain tail has no end to confirm, unless it starts after an event
    * that this node does not have yet. A tail that skips all or most existing events needs the true end.
    */
   private async isLocalEnough(): Promise<boolean> {
-    const { consistency, tail, fromNow, last, latest, start } = this.plan;
-    if (consistency !== 'default') return consistency === 'local';
-    if (!tail || fromNow || latest !== undefined || last !== Number.POSITIVE_INFINITY) return false;
+    const { consistency, fromNow, last, latest, start } = this.plan;
+    if (consistency !== 'default' || fromNow || latest !== undefined || last !== Number.POSITIVE_INFINITY) return false;
     return start === undefined || start.id.counter <= (await lastCounterAt(this.stream, this.stream.group.commitIndex));
+  }
+
+  private get localEnd(): CommittedEnd {
+    return { index: this.stream.group.commitIndex, confirmed: false };
+  }
+
+  private cachedEndId(end: LogIndex): EventId | undefined {
+    const { state, events } = this.stream;
+    return end === state.appliedIndex ? events.locateCached(counter(state.nextCounter - 1))?.id : undefined;
   }
 
   private async endId(end: LogIndex): Promise<EventId | undefined> {

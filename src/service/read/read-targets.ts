@@ -12,14 +12,15 @@ export interface ReadTargets {
   readonly isBusy: boolean;
 }
 
-/** The share of the time that a busy node's event loop is active, and the shortest period over which it is measured. */
-const BUSY_SHARE = 0.8;
+/** The share of the time that a busy node's event loop is running, and the shortest period over which it is measured. */
+const BUSY_SHARE = 0.9;
 const SAMPLE_MS = 250;
 
 /** Lets clients spread their reads over the replicas of a stream. */
 export class ReadSpreading {
   private readonly streams: Streams;
   private sample = performance.eventLoopUtilization();
+  private cpuSample = process.cpuUsage();
   private isBusy = false;
 
   constructor(streams: Streams) {
@@ -65,7 +66,10 @@ export class ReadSpreading {
     const { idle, active, utilization } = performance.eventLoopUtilization(now, this.sample);
     if (idle + active < SAMPLE_MS) return this.isBusy;
     this.sample = now;
-    this.isBusy = utilization > BUSY_SHARE;
+    const { user, system } = process.cpuUsage(this.cpuSample);
+    this.cpuSample = process.cpuUsage();
+    // An event loop also counts as active while it waits for a core, which the other replicas may be using.
+    this.isBusy = Math.min(utilization, (user + system) / 1000 / (idle + active)) > BUSY_SHARE;
     return this.isBusy;
   }
 }
