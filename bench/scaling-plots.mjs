@@ -8,13 +8,15 @@ import { compile } from 'vega-lite';
 export const IMAGES = join(import.meta.dirname, '..', 'docs', 'images');
 
 const MEMORY = { title: 'Peak memory of a node (MiB)', series: { peakMiB: 'Resident' } };
+const SHORT_LABEL = "format(datum.value, '~s')";
 const BYTES_LABEL = "datum.value < 1024 ? datum.value + ' B' : datum.value / 1024 + ' KiB'";
 
 const PLOTS = {
   'log-size': {
     x: { field: 'events', title: 'Events in the log' },
     panels: [
-      { title: 'Events per second', series: { appended: 'Append', read: 'Read from the start' } },
+      { title: 'Events appended per second', series: { appended: 'Batches' } },
+      { title: 'Events read per second', series: { read: 'From the start' } },
       { title: 'Gets per second', series: { gets: '64 in flight' } },
       MEMORY,
     ],
@@ -55,13 +57,18 @@ function panelOf(rows, { field, ...axis }, { title, series, type = 'linear' }) {
         scale: { type: 'log', nice: false },
         axis: {
           values: ticks,
-          labelExpr: "format(datum.value, '~s')",
+          labelExpr: SHORT_LABEL,
           labelOverlap: false,
           labelFlush: false,
           ...axis,
         },
       },
-      y: { field: 'y', type: 'quantitative', scale: { type }, axis: { title: null, format: '~s', tickCount: 5 } },
+      y: {
+        field: 'y',
+        type: 'quantitative',
+        scale: { type },
+        axis: { title: null, labelExpr: SHORT_LABEL, tickCount: 5 },
+      },
       color: { field: 'name', legend: { title: null, orient: 'bottom' } },
     },
   };
@@ -72,7 +79,8 @@ export async function drawPlots(directory) {
   for (const [name, { rows }] of Object.entries(figures)) {
     const { x, panels } = PLOTS[name];
     const { spec } = compile({
-      hconcat: panels.map((panel) => panelOf(rows, x, panel)),
+      columns: 2,
+      concat: panels.map((panel) => panelOf(rows, x, panel)),
       resolve: { scale: { color: 'independent' } },
       padding: 12,
     });

@@ -3,6 +3,7 @@
  * prints one JSON line per run, and ends with tables of the medians. Run it with --help for its options.
  */
 import { parseArgs } from 'node:util';
+import { drawChart } from './chart.js';
 import { startFlotilla } from './flotilla-store.js';
 import { startPostgres } from './postgres-store.js';
 import { BATCH_EVENTS, type Figures, Run, type Sizes } from './scenarios.js';
@@ -18,7 +19,7 @@ Scenarios (default: standard writer tags)
 
 Options
   --rounds 3  --events 1000000  --large-events 10000000  --seconds 3  --warm-up 5  --pause 3  --port 7200
-  --only flotilla|postgres`;
+  --only flotilla|postgres  --chart FILE.svg`;
 
 const SCENARIOS = ['standard', 'writer', 'tags', 'large'] as const;
 type Scenario = (typeof SCENARIOS)[number];
@@ -32,6 +33,7 @@ const BASELINES: Readonly<Record<string, string>> = {
   'contended commands/s': 'commands/s',
   'loads beside a writer/s': 'loads/s',
   'loads by tag/s': 'loads/s',
+  'loads by tag after merges/s': 'loads/s',
   'commands on two tags/s': 'commands/s',
   'fill with two tags/s': 'fill/s',
   'commands after a start: latency ms': 'commands: latency ms',
@@ -49,6 +51,7 @@ const { values, positionals } = parseArgs({
     pause: text(3),
     port: text(7200),
     only: { type: 'string' },
+    chart: { type: 'string' },
     help: { type: 'boolean' },
   },
 });
@@ -58,7 +61,7 @@ function fail(problem: string): never {
   process.exit(2);
 }
 
-function numberOf(option: Exclude<keyof typeof values, 'only' | 'help'>, multipleOf?: number): number {
+function numberOf(option: Exclude<keyof typeof values, 'only' | 'chart' | 'help'>, multipleOf?: number): number {
   const value = Number(values[option]);
   if (!(value > 0)) fail(`--${option}: must be a positive number`);
   if (multipleOf !== undefined && value % multipleOf !== 0) fail(`--${option}: must be a multiple of ${multipleOf}`);
@@ -104,6 +107,8 @@ const sides = (['flotilla', 'postgres'] as const).filter((side) => side === (val
 if (sides.length === 0) fail('--only: must be flotilla or postgres');
 const bin = process.env['POSTGRES_BIN'] ?? '';
 if (bin === '' && sides.includes('postgres')) fail("POSTGRES_BIN: set it to the directory of PostgreSQL's programs");
+if (values.chart !== undefined && (sides.length < 2 || !scenarios.includes('standard')))
+  fail('--chart: needs the standard scenario on both stores');
 const port = numberOf('port', 1);
 const sizes: Sizes = {
   events: numberOf('events', BATCH_EVENTS),
@@ -128,3 +133,7 @@ for (const [at, round] of rounds.entries()) {
   }
 }
 printTables(rounds);
+if (values.chart !== undefined)
+  await drawChart(values.chart, (name) =>
+    median(rounds.map(({ flotilla, postgres }) => (flotilla[name] ?? Number.NaN) / (postgres[name] ?? Number.NaN))),
+  );

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Event, FlotillaClient } from '../../src/client/index.js';
 import { startCluster } from '../cluster.mjs';
 import { type Deposit, deposit, randomText, type Session, type Store } from './store.js';
@@ -31,6 +32,7 @@ export async function startFlotilla(portBase: number, batchEvents: number): Prom
       return sessionOf(client, filled, batchEvents);
     },
     optimize: async () => undefined,
+    settle: () => untilMerged(cluster.directory),
     bytesPerReplica: async () => bytesIn(join(cluster.directory, 'node-1')),
     peakMemoryBytes: () => Math.max(...cluster.children.map(({ pid }) => peakMemoryOf(pid))),
     async restart(whileStopped) {
@@ -81,6 +83,14 @@ function sessionOf(client: FlotillaClient, filled: Filled[], batchEvents: number
       await tagged(tags).change(() => [{ namespace: `/transfers/${randomText(12)}`, tags, data: deposit() }]);
     },
   };
+}
+
+/** Waits until no node has been writing an index run for three seconds. */
+async function untilMerged(directory: string): Promise<void> {
+  const isMerging = (node: number): boolean =>
+    readdirSync(join(directory, `node-${node}/groups/1/index`)).some((name) => name.endsWith('.tmp'));
+  for (let idleChecks = 0; idleChecks < 12; idleChecks = [1, 2, 3].some(isMerging) ? 0 : idleChecks + 1)
+    await sleep(250);
 }
 
 function bytesIn(directory: string): number {

@@ -114,26 +114,26 @@ export class Run {
     this.figures['fill with two tags/s'] = await this.fill(events, tagsOf);
     const load = () => loadByTag(`account:${nameOf(below(this.aggregates))}`);
     await this.measure('loads by tag', async () => assert.equal(await load(), AGGREGATE_EVENTS));
+    await this.store.settle?.();
+    this.figures['loads by tag after merges/s'] = await this.rateOf(load);
     await this.measure('commands on two tags', () => commandByTags(times(2, () => `course:${nameOf(below(courses))}`)));
   }
 
   async large(): Promise<void> {
     const { store, figures, sizes } = this;
     await this.fill(sizes.largeEvents);
+    const filledMs = performance.now();
+    const early = this.loading(store.connect({ inFlight: IN_FLIGHT }));
+    await this.rateOf(early, sizes.warmUpSeconds);
+    figures['large: loads after the import/s'] = await this.rateOf(early);
+    await store.settle?.();
+    if (store.settle !== undefined) figures['large: merges after the import s'] = (performance.now() - filledMs) / 1000;
     const peakBytes = store.peakMemoryBytes?.();
     figures['large: restart ms'] = await store.restart(evictFromPageCache);
     // Warm up the code on a few aggregates, so that the others stay out of the page cache.
     const session = store.connect({ inFlight: IN_FLIGHT });
-    await repeat(
-      times(4, () => this.loading(session, Math.min(16, this.aggregates))),
-      sizes.warmUpSeconds,
-    );
-    figures['large: uncached loads/s'] = (
-      await repeat(
-        times(IN_FLIGHT, () => this.loading(session)),
-        sizes.seconds,
-      )
-    ).perSecond;
+    await this.rateOf(this.loading(session, Math.ceil(this.aggregates / 200)), sizes.warmUpSeconds);
+    figures['large: uncached loads/s'] = await this.rateOf(this.loading(session));
     if (peakBytes !== undefined)
       figures['large: peak memory MiB'] = Math.max(peakBytes, store.peakMemoryBytes?.() ?? 0) / MIB;
   }
@@ -159,6 +159,11 @@ export class Run {
 
   private loading(session: Session, aggregates = this.aggregates): Operation {
     return async () => assert.equal(await session.load(account(below(aggregates))), AGGREGATE_EVENTS);
+  }
+
+  private async rateOf(operation: Operation, seconds = this.sizes.seconds): Promise<number> {
+    const operations = times(IN_FLIGHT, () => operation);
+    return (await repeat(operations, seconds)).perSecond;
   }
 
   private async measure(name: string, operation: Operation): Promise<void> {

@@ -37,6 +37,8 @@ export interface Store extends AsyncDisposable {
   connect(options: SessionOptions): Session;
   /** Called after the initial data is written. */
   optimize(): Promise<void>;
+  /** Waits for the background work that follows a bulk import, if the store has any. */
+  settle?(): Promise<void>;
   bytesPerReplica(): Promise<number>;
   /** The highest resident memory of a node, if the store can measure it. */
   peakMemoryBytes?(): number;
