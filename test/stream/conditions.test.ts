@@ -98,3 +98,44 @@ test('conditions ignore removed events, and fail with POSITION_REMOVED if `after
   assert.equal(await submitted(cluster, 1, '/old', none('/old')), '5');
   assert.equal(await submitted(cluster, 1, '/x', only({ globs: ['/e'], after: idOf(1) })), 'POSITION_REMOVED');
 });
+
+test('checks a condition on recent events without the index, and names the newest conflict', async (context) => {
+  const cluster = await elected();
+  const cart = (after: number, actor = 1) => only({ globs: [], subtrees: ['/cart/1'], after: idOf(after, actor) });
+  assert.equal(await submitted(cluster, 1, '/cart/1/a', none('/cart/1/a')), '1');
+  const { mock } = context.mock.method(cluster.stream(1).index, 'query');
+  assert.equal(await submitted(cluster, 1, '/cart/10/a'), '2');
+  assert.equal(await submitted(cluster, 1, '/cart/1/b', cart(1)), '3');
+  assert.equal(await submitted(cluster, 1, '/cart/1', cart(3)), '4');
+  const late = assert.rejects(cluster.stream(1).submit(body('/x'), cart(1)), {
+    message: /400001 in \/cart\/1 violates/,
+  });
+  await cluster.settle();
+  await late;
+  assert.equal(mock.callCount(), 0);
+  assert.equal(await submitted(cluster, 1, '/x', cart(4, 2)), 'POSITION_MISMATCH');
+});
+
+test('finds a recent conflict in the same record as `after`, or from before the leader tracked events', async () => {
+  const cluster = await elected();
+  await submitted(cluster, 1, '/first');
+  await submitted(cluster, 1, '/untracked');
+  assert.equal(await submitted(cluster, 1, '/x', none('/x')), '3');
+  assert.equal(await submitted(cluster, 1, '/x', only({ globs: ['/untracked'], after: idOf(1) })), failed);
+  const together = ['/a', '/b'].map((namespace) => cluster.stream(1).submit(body(namespace)));
+  await cluster.propagateCommit();
+  assert.equal(new Set((await Promise.all(together)).map(({ index }) => index)).size, 1);
+  assert.equal(await submitted(cluster, 1, '/x', only({ globs: ['/b'], after: idOf(4) })), failed);
+  assert.equal(await submitted(cluster, 1, '/x', only({ globs: ['/a'], after: idOf(4) })), '6');
+});
+
+test('a recent committed conflict fails a condition even if an uncommitted one follows it', async () => {
+  const cluster = await elected();
+  await submitted(cluster, 1, '/a', none('/a'));
+  await submitted(cluster, 1, '/a');
+  cluster.cut(1);
+  trackPromise(cluster.stream(1).submit(body('/a')));
+  const late = trackPromise(cluster.stream(1).submit(body('/a'), only({ globs: ['/a'], after: idOf(1) })));
+  await cluster.settle();
+  assert.equal(outcomeOf(late), failed);
+});

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
+import { MessageReader } from '../../src/wire/protobuf/message-reader.js';
 import { MessageWriter } from '../../src/wire/protobuf/message-writer.js';
 import { fc } from '../support/fast-check.js';
 
@@ -42,4 +43,19 @@ test('a reused MessageWriter writes the same bytes as the protobuf library', () 
   check([[[NOISE], [], [NOISE, 1]], 'last']);
   fc.assert(fc.property(message, check), { numRuns: 500 });
   assert.ok(writer.capacityBytes < NOISE.byteLength, 'large fields bypass the buffer');
+});
+
+test('64-bit integers of every width are written and read as by the protobuf library', () => {
+  for (let bits = 0; bits <= 53; bits++) {
+    for (const value of [2 ** bits - 1, 2 ** bits, Math.floor(2 ** bits / 3)].filter(Number.isSafeInteger)) {
+      const encode = (writer: BinaryWriter) => [...writer.uint64(value).int64(value).int64(-value).finish()];
+      assert.deepEqual(encode(new MessageWriter()), encode(new BinaryWriter()));
+      const reader = new MessageReader(Uint8Array.from(encode(new BinaryWriter())), false);
+      assert.deepEqual(
+        [reader.uint64(), reader.int64(), reader.int64()].map(String),
+        [value, value, -value].map(String),
+      );
+    }
+  }
+  assert.throws(() => new MessageReader(Uint8Array.of(0x80), false).uint64(), /premature EOF/);
 });

@@ -84,6 +84,7 @@ class CompactEvent implements EventSource {
 
   eventAt(_: number, id: EventId, timestampMs: number): PlainEvent {
     const { parentId, namespace, type, contentType, tags } = this;
-    return withTags({ id, parentId, namespace, timestampMs, data: this.dataOf(), type, contentType }, tags);
+    const data = this.dataOf();
+    return withTags({ id, parentId, namespace, timestampMs, data, type, contentType, metadata: undefined }, tags);
   }
 }

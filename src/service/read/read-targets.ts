@@ -12,7 +12,7 @@ export interface ReadTargets {
   readonly isBusy: boolean;
 }
 
-/** The share of the time that a busy node's event loop is running, and the shortest period over which it is measured. */
+/** The share of the time that a busy node's event loop runs, and the shortest period over which it is measured. */
 const BUSY_SHARE = 0.9;
 const SAMPLE_MS = 250;
 

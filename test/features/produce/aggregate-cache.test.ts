@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
 import { HistoryReader } from '../../../src/client/aggregates/history-reader.js';
-import { type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import { type Event, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
@@ -39,6 +39,42 @@ test('a command on a cached aggregate appends without a read, and a load reads o
   assert.deepEqual([await counter().read(), reads()], [3, [0, 1]]);
 });
 
+test('concurrent commands of one client resolve their conflicts from the cache', async (context) => {
+  const { increment, reads } = await start(context);
+  await increment();
+  reads();
+  assert.deepEqual((await Promise.all([increment(), increment(), increment()])).sort(), [2, 3, 4]);
+  assert.deepEqual(reads(), [0, 0]);
+});
+
+test('cached events equal the stored ones, whatever their data and attributes', async (context) => {
+  const { client, other } = await start(context);
+  const { id: parentId } = await other.produce({ namespace: '/parent' });
+  const events = ['', 'ascii', '\uFEFFgrüß', 'x'.repeat(2000), Uint8Array.of(0xff, 0xe2, 0x82)].flatMap((data) => [
+    { namespace: '/a/1', data },
+    { namespace: '/a/2', data, parentId, type: 't', tags: ['b', 'a'], contentType: 'text/plain' },
+    { namespace: '/a/3', data, metadata: { key: 'value' }, delayMs: 5000 },
+  ]);
+  const fieldsOf = (event: Event) => [
+    event.toJSON(),
+    event.text(),
+    [...event.data],
+    event.tags,
+    event.parentId,
+    event.type,
+  ];
+  const aggregate = client.aggregate('/a', [] as unknown[], (seen, event) => [...seen, fieldsOf(event)]);
+  await other.append(events);
+  const receipt = await aggregate.change(() => events);
+  const stored: unknown[] = [];
+  for await (const event of other.read({ startAfter: parentId })) stored.push(fieldsOf(event));
+  assert.deepEqual(receipt?.state, stored);
+  assert.deepEqual(
+    await other.aggregate('/a', [] as unknown[], (seen, event) => [...seen, fieldsOf(event)]).read(),
+    stored,
+  );
+});
+
 test('a command that throws or returns no events on stale cached state is run again', async (context) => {
   const { other, counter, increment } = await start(context);
   for (const refuse of [() => [], () => assert.fail('refused')]) {
@@ -64,7 +100,7 @@ test('commands read before deciding only while another client keeps changing the
 });
 
 test('the cache evicts the least recently used aggregate, and skips one that is too large', async (context) => {
-  const { other, counter, increment, reads } = await start(context, 4000);
+  const { other, counter, increment, reads } = await start(context, 3000);
   for (const name of ['/a', '/b', '/a', '/c']) await increment(name);
   reads();
   assert.deepEqual([await counter('/a').read(), reads()], [2, [0, 1]]);
