@@ -5,8 +5,8 @@ import type { AppendCommand, Guard } from './commands.js';
 import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
 /**
- * Reports that the leader no longer tracks all records appended since a condition or a key was looked up. The caller
- * must repeat the lookup.
+ * Reports that the leader cannot decide from the records that it tracks, usually because the log has advanced since a
+ * condition or a key was looked up. The caller must look it up again.
  */
 export class OutdatedGuard extends FlotillaError {
   constructor() {
@@ -46,7 +46,8 @@ export class GuardAdmission {
     const settled = since !== undefined && since.index > appliedIndex ? brokenBy : later(since, brokenBy);
     if (settled !== undefined) return conditionFailed(settled);
     if (since === undefined) return { kind: 'append' };
-    // An applied conflict may precede the unapplied one. Without it, a steady writer could defer this command forever.
+    // An applied event may also conflict, and only a lookup finds it. Waiting instead would let a steady writer defer
+    // this command forever.
     if (skipsLookup) return LOOK_UP_AGAIN;
     return { kind: 'wait', index: since.index };
   }

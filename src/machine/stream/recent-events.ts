@@ -64,6 +64,8 @@ export class RecentEvents {
       this.parts.push(batch.placedAt(place));
       return;
     }
+    // A part must have an event, because a search ends at the first part whose last event is too old.
+    if (batch.length === 0) return;
     let part = this.parts.at(-1);
     if (part === undefined || part.size >= this.options.partNames) {
       part = new Part();

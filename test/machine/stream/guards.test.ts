@@ -223,3 +223,26 @@ test('a large batch counts fully toward the recent-events limit even if it has f
     recent.add(unplaced(events), { index: logIndex(at), baseCounter: counter(at), actor: ACTOR });
   assert.equal(recent.forget(logIndex(20)), 17);
 });
+
+test('a search across many small parts and batches without events finds the same event as a scan', () => {
+  const anyBatch = fc.record({ events: fc.array(anyEvent, { maxLength: 3 }), isLarge: fc.boolean() });
+  const anyTerms = fc.oneof(anyItem, anyCondition);
+  const log = fc.array(anyBatch, { maxLength: 20, size: 'max' });
+  fc.assert(
+    fc.property(log, anyTerms, fc.nat(10), fc.integer({ min: 1, max: 8 }), (batches, terms, after, partNames) => {
+      const recent = new RecentEvents({ partNames, keptNames: 1000 });
+      const all: Appended['events'][number][] = [];
+      for (const [at, { events, isLarge }] of batches.entries()) {
+        const place = { index: logIndex(1 + (at >> 1)), baseCounter: counter(all.length + 1), actor: ACTOR };
+        recent.add(isLarge && events.length > 0 ? unplaced(lastOf(events)) : lastOf(events), place);
+        all.push(...events);
+      }
+      const conditions = compileConditions([
+        { ...terms, after: after ? { counter: counter(after), actor: ACTOR } : undefined },
+      ]);
+      const newest = all.findLastIndex((event) => conditions.some((condition) => matchesQuery(condition, event))) + 1;
+      assert.equal(finish(recent.findViolation(conditions))?.counter, newest > after ? newest : undefined);
+    }),
+    { numRuns: 1000 },
+  );
+});
