@@ -19,7 +19,7 @@ const ITEM_KEYS: ReadonlyMap<string, keyof QueryItem> = new Map([
 
 /** Checks only the shape; `compileQuery` checks the values. Throws INVALID_ARGUMENT, which names `field`. */
 export function queryItemsFrom(value: unknown, field: string): QueryItem[] {
-  if (!Array.isArray(value)) throw invalidArgument(`${field}: must be an array of items, such as [{ tags: ['a'] }]`);
+  if (!Array.isArray(value)) throw invalidArgument(`${field}: must be an array of items, such as [{"tags":["a"]}]`);
   if (value.length === 0) throw invalidArgument(`${field}: at least one item is required`);
   return Array.from(value, (item, at) => queryItemFrom(item, `${field}[${at}]`));
 }
