@@ -18,7 +18,7 @@ export const TIME_LIMITS = {
   missedSparseHeartbeats: 5,
   /** The delay before a follower is notified of a commit that no append has carried. */
   commitNoticeMs: 5,
-  /** The same after an entry with many commands, whose callers need longer to send the next ones. */
+  /** The commit notice delay after an entry with many commands, whose callers need longer to send the next ones. */
   busyCommitNoticeMs: 15,
   /** The period to which commit notices are aligned if many Raft groups are awake. */
   commitNoticePeriodMs: 25,

@@ -120,7 +120,7 @@ export function timestampOfBatch(bytes: Uint8Array): number {
   return readUint64(viewOf(bytes), 16);
 }
 
-/** Returns the offset of the batch with an event in a record's payload, without decoding the batches before it. */
+/** Returns the offset in a record's payload of the batch that contains a counter, without decoding other batches. */
 export function offsetOfCounter(payload: Uint8Array, sought: number): number {
   const view = viewOf(payload);
   let offset = 0;

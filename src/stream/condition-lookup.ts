@@ -30,8 +30,8 @@ import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 const UNUSED_RECORDS = 65_536;
 
 /**
- * A condition whose `after` is among this many of the newest events is left to `GuardAdmission`, which has them in
- * memory. It finds names, subtrees and tags by key, but must match other patterns against every event.
+ * A condition whose `after` is among this many of the newest events is left to `GuardAdmission`, which usually has
+ * them in memory. It finds names, subtrees and tags by key, but must match other patterns against every event.
  */
 const RECENT_EVENTS = { keyed: 8192, matched: 128 };
 
@@ -46,8 +46,8 @@ export interface ConditionLookupOptions {
 }
 
 /**
- * Checks conditions against the applied records of a stream. `GuardAdmission` checks the records that are not applied
- * yet.
+ * Checks conditions against the applied records of a stream. `GuardAdmission` checks the records after those that a
+ * guard covers.
  */
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;

@@ -46,7 +46,7 @@ export function changeReceipt<State, Position>(
     known ??= { state: stateOf() };
     return known.state;
   };
-  Object.defineProperty(receipt, OUTCOME, { value: { state, position: positionOf } });
+  Object.defineProperty(receipt, OUTCOME, { value: { state, position: positionOf }, configurable: true });
   Object.defineProperty(receipt, 'state', STATE);
   return Object.defineProperty(receipt, 'position', POSITION) as ChangeReceipt<State, Position>;
 }

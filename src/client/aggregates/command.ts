@@ -203,8 +203,9 @@ export class Command<In> {
     if (!CONFLICTS.has(error.code) && !(wasCached && error.code === 'POSITION_MISMATCH')) throw error;
     if (this.options.expectPosition === undefined) await this.contender.lost(error);
     if (error.code === 'CONDITION_FAILED' && error.reason === undefined) {
-      // The next append confirms the new state. A quorum is needed only if neither source explains the conflict.
-      if (this.loads.map((load) => load.catchUp()).includes(true) || (await refresh(this.loads, 'local'))) return;
+      // The next append confirms the new state. A quorum is needed only if the cache and a local read show no change.
+      const rest = this.loads.filter((load) => !load.catchUp());
+      if ((await refresh(rest, 'local')) || rest.length < this.loads.length) return;
     }
     const hasChanged = await refresh(this.loads, 'confirmed');
     // The conflicting event is not readable by this caller, so a retry would fail again.

@@ -31,7 +31,7 @@ export const nodeFiles: FileSystem = {
   },
   async openFile(path) {
     const handle = await orUndefined(open(path, 'r+'));
-    // The merge thread may wait for the device.
+    // Binding is not worth its memory in the merge thread, which can block on the disk.
     if (isMainThread) cachedRead ??= bindCachedRead(INLINE_READ_BYTES);
     return handle === undefined ? undefined : new NodeFile(handle, await cachedRead);
   },

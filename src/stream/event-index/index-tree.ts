@@ -1,5 +1,5 @@
 import { runSliced, type Semaphore } from '../../async/index.js';
-import { LIMITS, present } from '../../base/index.js';
+import { present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import type { IndexBudget } from './budget.js';
 import { IndexFault, type IndexFolder, type Purge } from './folder.js';
@@ -108,9 +108,7 @@ export class IndexTree {
   /** Starts a new active table. Must not be called while a record is partly added or another table is frozen. */
   freeze(): void {
     this.frozen = this.active;
-    // A table that has filled up is probably followed by another, and growing its buffers would copy them many times.
-    const like = this.frozen.memoryBytes >= LIMITS.indexTableBytes ? this.frozen : undefined;
-    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), like);
+    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough());
   }
 
   /** Replaces the frozen table with a run. */

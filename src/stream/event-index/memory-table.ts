@@ -23,7 +23,6 @@ import { addSnapshotKey } from './snapshot-keys.js';
 const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 32;
-const HEADROOM = 9 / 8;
 const POSTINGS_AT_ONCE = 1024;
 const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
@@ -40,8 +39,8 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   logBytes = 0;
   hasUnlistedTags = false;
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
-  private readonly entries: ByteSink;
-  private readonly postings: ByteSink;
+  private readonly entries = new ByteSink();
+  private readonly postings = new ByteSink();
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
   private readonly groups: Uint32Array[] = [];
@@ -50,10 +49,8 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   private bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
 
-  /** Starts a table for the records after `tail`. With `like`, it has room for as much as that table holds. */
-  constructor(tail: LogTail, purgedThrough: number, like?: MemoryTable) {
-    this.entries = new ByteSink(like && Math.ceil(HEADROOM * like.entries.byteLength));
-    this.postings = new ByteSink(like && Math.ceil(HEADROOM * like.postings.byteLength));
+  /** Starts a table for the records after `tail`. */
+  constructor(tail: LogTail, purgedThrough: number) {
     this.after = tail.index;
     this.firstCounter = tail.nextCounter;
     this.tail = tail;

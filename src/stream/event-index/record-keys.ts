@@ -209,7 +209,7 @@ export class RecordKeys {
   private copy(events: KeyEvents, withNamespaces: boolean): void {
     const { key, counters } = events;
     const only = withNamespaces && counters.length === 1 ? counters[0] : undefined;
-    // The keys of one event's tags are consecutive, and often have the same content.
+    // The keys of one event's tags are consecutive, and their postings are often equal.
     if (only === undefined || only !== this.encodedCounter) this.encode(counters, withNamespaces);
     this.encodedCounter = only;
     writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);

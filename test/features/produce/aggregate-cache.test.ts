@@ -47,6 +47,20 @@ test('concurrent commands of one client resolve their conflicts from the cache',
   assert.deepEqual(reads(), [0, 0]);
 });
 
+test('after a conflict, a command reads the aggregates that its own client has not changed', async (context) => {
+  const { client, other, counter, increment } = await start(context);
+  await Promise.all([increment('/a'), increment('/b')]);
+  const seen: unknown[] = [];
+  await client.change({ a: counter('/a'), b: counter('/b') }, async ({ a, b }) => {
+    if (seen.push([a, b]) === 1) await Promise.all([increment('/a'), other.produce({ namespace: '/b' })]);
+    return [EVENT];
+  });
+  assert.deepEqual(seen, [
+    [1, 1],
+    [2, 2],
+  ]);
+});
+
 test('cached events equal the stored ones, whatever their data and attributes', async (context) => {
   const { client, other } = await start(context);
   const { id: parentId } = await other.produce({ namespace: '/parent' });
