@@ -157,6 +157,7 @@ export class HistoryReader<State> {
 
   /** Calls `onEvents` with each batch, and stops early if the selector turns out to miss events. */
   private follow(read: EventRead, selector: Selector, onEvents: (events: readonly Event[]) => void): Promise<void> {
+    read.isOfAggregate = true;
     return readEach(this.context, read, (events) => {
       if (!selector.isExact) for (const { namespace } of events) this.scope.include(namespace);
       return this.isCurrent(selector) ? onEvents(events) : false;

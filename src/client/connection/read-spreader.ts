@@ -38,6 +38,10 @@ export class ReadSpreader {
   private readsSinceRefresh = 0;
   private concurrentReads = 0;
 
+  get isHomeBusy(): boolean {
+    return this.listing.isBusy;
+  }
+
   homeAt(address: string): ReadTarget {
     if (address !== this.home.address) {
       this.home = targetAt(address);
@@ -73,8 +77,6 @@ export class ReadSpreader {
     // Spread local reads only if the home node is the leader, which is never behind a replica. A follower could later
     // return fewer events than the replica just did.
     if (nowMs > this.listedMs + LISTING_LIFETIME_MS || (isLocal && !listing.isLeader)) return home;
-    // A local read usually precedes an append, and a replica would first have to learn of this client's last commit.
-    if (isLocal && !listing.isBusy) return home;
     let best = home;
     const isLight = home.inFlight > 1 && runsOf(home) === 0;
     const warms = isLight && ++this.concurrentReads % WARMING_INTERVAL === 0;

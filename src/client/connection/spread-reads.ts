@@ -7,10 +7,16 @@ import type { ClientContext } from './retry-state.js';
 type Response = proto.ReadResponse | undefined;
 
 /** Opens a read on the attempt's node or, if it is small and that node is loaded, on another replica. */
-export function spreadResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
+export function spreadResponses(
+  attempt: ReadAttempt,
+  request: proto.ReadRequest,
+  isOfAggregate: boolean,
+): Responses<proto.ReadResponse> {
   const { context, address } = attempt;
   const isAtHome = context.followLeader && address === context.hosts.preferred;
-  return isAtHome && laneOf(request) === 'reads' ? new SpreadRead(attempt, request) : eventResponses(attempt, request);
+  return isAtHome && laneOf(request) === 'reads'
+    ? new SpreadRead(attempt, request, isOfAggregate)
+    : eventResponses(attempt, request);
 }
 
 /** A read that falls back to the home node if a replica fails to start it, which costs the caller no retry. */
@@ -23,7 +29,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
   private responses: Responses<proto.ReadResponse>;
   private hasBegun = false;
 
-  constructor(attempt: ReadAttempt, request: proto.ReadRequest) {
+  constructor(attempt: ReadAttempt, request: proto.ReadRequest, isOfAggregate: boolean) {
     const { context } = attempt;
     const { spreader } = context;
     const nowMs = performance.now();
@@ -32,7 +38,9 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     this.request = request;
     this.home = spreader.homeAt(attempt.address);
     this.asks = spreader.needsReplicaList(nowMs);
-    this.target = this.asks ? this.home : spreader.choose(isLocal, nowMs, (replica) => void probe(context, replica));
+    // A local load belongs to a command. A replica would first have to learn of the previous command's commit.
+    const staysHome = this.asks || (isLocal && isOfAggregate && !spreader.isHomeBusy);
+    this.target = staysHome ? this.home : spreader.choose(isLocal, nowMs, (replica) => void probe(context, replica));
     this.responses = this.target === this.home ? this.openAtHome() : this.openAtReplica(isLocal);
     this.target.inFlight++;
   }

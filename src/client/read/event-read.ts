@@ -19,6 +19,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   firstCounter = 0;
   /** The lowest erasure generation of the nodes that served these events. Undefined if one of them reported none. */
   erasureGeneration: number | undefined;
+  isOfAggregate = false;
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
   /** The initial request. */
@@ -65,7 +66,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   open(attempt: ReadAttempt): Responses<proto.ReadResponse> {
-    return spreadResponses(attempt, this.request());
+    return spreadResponses(attempt, this.request(), this.isOfAggregate);
   }
 
   /** Returns the initial request, adjusted to resume after the events already delivered. */

@@ -8,10 +8,10 @@ import { textsOf } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
 /** A client whose node lists one other replica. `round` makes enough concurrent reads to spread them. */
-async function start(options: ClientOptions = {}, isLeader = true, isBusy = true) {
+async function start(options: ClientOptions = {}, isLeader = true) {
   const { nodes } = await cluster(2);
   const [home, replica] = [present(nodes[0], 'node'), present(nodes[1], 'node')];
-  home.targets = { replicas: [replica.address], isLeader, isBusy };
+  home.targets = { replicas: [replica.address], isLeader, isBusy: false };
   const client = clientOf([home], options);
   await client.append([
     { namespace: '/b', data: 'other' },
@@ -48,13 +48,6 @@ test('if a replica refuses a read, the first node serves it and the replica is a
 
 test('a client on a follower keeps its local reads there, so that they never go back in time', async () => {
   const { replica, round, spread } = await start({}, false);
-  await spread();
-  await round('local');
-  assert.deepEqual(replica.reads, []);
-});
-
-test('local reads stay on a leader that is not busy', async () => {
-  const { replica, round, spread } = await start({}, true, false);
   await spread();
   await round('local');
   assert.deepEqual(replica.reads, []);

@@ -215,7 +215,7 @@ test('a trace does not read a record again for each parent', async () => {
 });
 
 test('indexing continues while merges fail', async (t) => {
-  t.mock.method(Run.prototype, 'leaves', () => {
+  t.mock.method(Run.prototype, 'leafChunks', () => {
     throw new IndexFault('unavailable', 'refused');
   });
   const { stream, files } = await filled();
