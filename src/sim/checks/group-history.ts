@@ -46,6 +46,14 @@ export class GroupHistory {
   private readonly answered = new Set<string>();
   /** The counters of matching events that are not settled. */
   private readonly open = new Set<number>();
+  /** The open events that have been delivered, and those of them that were open when the settings changed. */
+  private readonly started = new Set<number>();
+  private readonly carried = new Set<number>();
+  /**
+   * The number of carried events that were removed, and that the position then passed without counting them. Their
+   * leases outlive the change, so each may still be acknowledged once.
+   */
+  private uncounted = 0;
   private firstCounter = 1;
   private hasChanged = false;
   private readonly isErased: (counter: number) => boolean;
@@ -74,6 +82,7 @@ export class GroupHistory {
     if (record.kind === 'group') {
       const change = decodeGroupChange(record.payload);
       this.hasChanged ||= change.action === 'set';
+      if (change.action === 'set') for (const each of this.started) this.carried.add(each);
       this.groups.change(change, record.firstCounter);
     }
     if (record.kind === 'log-begin') this.beginAt(decodeLogBegin(record.payload).firstCounter);
@@ -134,15 +143,18 @@ export class GroupHistory {
   }
 
   /** Checks that each matching event is settled by exactly one acknowledgement, unless it was removed. */
-  private requireAcknowledgements({ acknowledged, parked, replayed = [] }: GroupProgress): void {
+  private requireAcknowledgements({ acknowledged, parked, skipped, replayed = [] }: GroupProgress): void {
     const settled = [...this.open].filter((each) => this.isSettled(each));
-    for (const each of settled) this.open.delete(each);
+    const removedInFlight = settled.filter((each) => this.carried.has(each) && this.isRemoved(each));
+    for (const each of settled) for (const set of [this.open, this.started, this.carried]) set.delete(each);
     const answers = acknowledged + parked - replayed.length;
     const kept = settled.filter((each) => !this.isRemoved(each));
     const erasedReplays = replayed.filter(([, copy]) => this.isErased(copy));
     if (answers + erasedReplays.length < kept.length)
       throw new Violation('consumer groups lose no events', `${answers} acknowledgements settled ${kept}`);
-    if (answers > settled.length)
+    if (answers > settled.length) this.uncounted -= answers - settled.length;
+    else this.uncounted += Math.min(removedInFlight.length, Math.max(0, settled.length - answers - skipped));
+    if (this.uncounted < 0)
       throw new Violation(
         'an acknowledgement counts once',
         `${answers} acknowledgements settled ${settled.length} events`,
@@ -152,6 +164,7 @@ export class GroupHistory {
   /** Checks an event that the leader delivered to a consumer. */
   delivered({ event: { id, namespace } }: Delivery): void {
     const text = formatEventId(id);
+    if (this.open.has(id.counter)) this.started.add(id.counter);
     const isReplay = [...this.replayed.values()].includes(text);
     if (this.isSettled(id.counter) && !isReplay)
       throw new Violation('acknowledged events are not redelivered', `${text} was delivered after it was settled`);
