@@ -11,7 +11,7 @@ import { tracedEventsOf } from '../tracing/send-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import { Contender } from './contention.js';
 import { isSame, positionOf } from './history.js';
-import type { HistoryReader, Reading } from './history-reader.js';
+import type { HistoryReader } from './history-reader.js';
 import { Load } from './load.js';
 
 export interface CommandOptions extends CallOptions {
@@ -202,12 +202,10 @@ export class Command<In> {
     const wasCached = this.loads.some(({ origin }) => origin === 'cache');
     if (!CONFLICTS.has(error.code) && !(wasCached && error.code === 'POSITION_MISMATCH')) throw error;
     if (this.options.expectPosition === undefined) await this.contender.lost(error);
-    if (error.code === 'CONDITION_FAILED' && error.reason === undefined) {
-      // The next append confirms the new state. A quorum is needed only if the cache and a local read show no change.
-      const rest = this.loads.filter((load) => !load.catchUp());
-      if ((await refresh(rest, 'local')) || rest.length < this.loads.length) return;
-    }
-    const hasChanged = await refresh(this.loads, 'confirmed');
+    // A conflict with this client's own command needs no read, because the next append confirms the cached state.
+    const mayCatchUp = error.code === 'CONDITION_FAILED' && error.reason === undefined;
+    const rest = this.loads.filter((load) => !(mayCatchUp && load.catchUp()));
+    const hasChanged = (await refresh(rest, 'confirmed')) || rest.length < this.loads.length;
     // The conflicting event is not readable by this caller, so a retry would fail again.
     if (error.code === 'CONDITION_FAILED' && !hasChanged) throw error;
   }
@@ -265,6 +263,6 @@ function isOneMoment(loads: readonly Load<unknown>[]): boolean {
 }
 
 /** Returns whether any of the aggregates has changed. */
-async function refresh(loads: readonly Load<unknown>[], consistency: Reading['consistency']): Promise<boolean> {
+async function refresh(loads: readonly Load<unknown>[], consistency: 'confirmed' | undefined): Promise<boolean> {
   return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
 }
