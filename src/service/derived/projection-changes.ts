@@ -10,10 +10,11 @@ import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
+import { ConcurrentChange } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
 import { isTracking } from './projection-leases.js';
 import type { ResetProjectionRequest } from './projection-requests.js';
-import { changedConcurrently, type LeaseContext } from './projection-status.js';
+import type { LeaseContext } from './projection-status.js';
 
 type Origin = Pick<Projection, 'limitedTo'>;
 
@@ -43,7 +44,7 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
     isComplete: !allowPartial,
     ...originAfter(context, found, wanted),
   });
-  if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
+  if (findProjection(stream, name, scope).generation < generation) throw new ConcurrentChange(name);
 }
 
 /**
@@ -131,7 +132,7 @@ export async function skip(
   const skipped = [...before, id].sort().slice(-LIMITS.projectionSkips);
   const kept = { filter: found.filter, ...originIn(found), ...(idle && { idle }) };
   await stream.projections.change({ action: 'select', name, epoch, skipped, ...kept });
-  if (find().skipped?.includes(id) !== true) throw changedConcurrently(name);
+  if (find().skipped?.includes(id) !== true) throw new ConcurrentChange(name);
   return id;
 }
 
@@ -174,7 +175,7 @@ export async function changeFilter(
     ...(growth && { growth }),
   });
   const changed = projections.get(name);
-  if (changed === undefined || !isSameFilter(changed.filter, filter)) throw changedConcurrently(name);
+  if (changed === undefined || !isSameFilter(changed.filter, filter)) throw new ConcurrentChange(name);
 }
 
 export async function remove(context: LeaseContext, { name }: proto.DeleteProjectionRequest): Promise<void> {
@@ -183,5 +184,5 @@ export async function remove(context: LeaseContext, { name }: proto.DeleteProjec
   const found = findProjection(stream, name, scope);
   if (leases.isLeased(found)) stream.projections.keepRemnant(found);
   const index = await stream.projections.change({ action: 'delete', name, epoch: found.epoch });
-  if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
+  if ((stream.projections.get(name)?.generation ?? index) < index) throw new ConcurrentChange(name);
 }

@@ -1,4 +1,3 @@
-import { FlotillaError } from '../../base/index.js';
 import { acceptsGap, type Projection, resumableCounter } from '../../machine/stream/index.js';
 import type { ProjectionHealth } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
@@ -61,8 +60,4 @@ function detailsOf({ stream }: StreamContext, projection: Projection): proto.Pro
     missedEvent: missed,
     failure: stream.projectionMonitor.failureOf(projection),
   };
-}
-
-export function changedConcurrently(name: string): FlotillaError {
-  return new FlotillaError('NOT_READY', `projection "${name}" changed concurrently; try again`);
 }

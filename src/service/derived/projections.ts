@@ -10,6 +10,7 @@ import { grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
+import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
 import { isTracking, type LeaseOptions, Leases } from './projection-leases.js';
 import type {
@@ -18,13 +19,7 @@ import type {
   ResetProjectionRequest,
   UpdateProjectionRequest,
 } from './projection-requests.js';
-import {
-  changedConcurrently,
-  type LeaseContext,
-  type ProjectionStatus,
-  statusFor,
-  statusWithHealth,
-} from './projection-status.js';
+import { type LeaseContext, type ProjectionStatus, statusFor, statusWithHealth } from './projection-status.js';
 
 /** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
 export class ProjectionUseCases {
@@ -47,10 +42,10 @@ export class ProjectionUseCases {
     this.update = dispatcher.register(OPERATIONS.updateProjection, withLeases(update));
     this.show = dispatcher.register(OPERATIONS.getProjection, withLeases(show));
     this.list = dispatcher.register(OPERATIONS.listProjections, withLeases(list));
-    this.reset = dispatcher.register(OPERATIONS.resetProjection, reset);
-    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, skip);
-    this.setFilter = dispatcher.register(OPERATIONS.setProjectionFilter, setFilter);
-    this.delete = dispatcher.register(OPERATIONS.deleteProjection, withLeases(remove));
+    this.reset = dispatcher.register(OPERATIONS.resetProjection, retryingConflicts(reset));
+    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, retryingConflicts(skip));
+    this.setFilter = dispatcher.register(OPERATIONS.setProjectionFilter, retryingConflicts(setFilter));
+    this.delete = dispatcher.register(OPERATIONS.deleteProjection, withLeases(retryingConflicts(remove)));
   }
 }
 
@@ -88,7 +83,7 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   if (isOwn || !(leases.isLeased(found) || projections.hasRemnant(name))) await leases.assign(found, instance, leaseMs);
   const acquired = find();
   // A concurrent change may have replaced the filter.
-  if (acquired.generation !== found.generation || acquired.filter !== found.filter) throw changedConcurrently(name);
+  if (acquired.generation !== found.generation || acquired.filter !== found.filter) throw new ConcurrentChange(name);
   return statusFor(context, acquired, instance);
 }
 

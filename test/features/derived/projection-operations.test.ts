@@ -67,6 +67,22 @@ test('HTTP shows a failure, and skips, seeks, rebuilds and deletes', async (cont
   await assert.rejects(running.done, { code: 'NOT_FOUND' });
 });
 
+test('concurrent HTTP changes to a projection all take effect', async () => {
+  const client = cluster.client({ stream: 'concurrent' });
+  await client.createStream('concurrent');
+  const ids = await Promise.all([1, 2, 3, 4, 5].map(() => fill(client, '/a', 1)));
+  const url = `${BASE}/v1/streams/concurrent/projections/totals`;
+  const headers = { 'content-type': 'application/json' };
+  await fetch(`${url}/rebuild`, { method: 'POST', headers, body: JSON.stringify({ filter: { globs: ['/a'] } }) });
+  const skip = async (eventId: string) =>
+    (await fetch(`${url}/skip`, { method: 'POST', headers, body: JSON.stringify({ eventId }) })).json();
+  assert.deepEqual(
+    await Promise.all(ids.map(skip)),
+    ids.map((eventId) => ({ eventId })),
+  );
+  assert.deepEqual((await client.projections())[0]?.skipped, ids.toSorted());
+});
+
 test('the CLI shows a failure, and skips, seeks, rebuilds and deletes', async (context) => {
   const { projection, running, rows, badId } = await failing(context, 'cli');
   const run = (line: string) =>
