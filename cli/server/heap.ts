@@ -102,10 +102,16 @@ export function collectAfterBursts(lookMs = SAMPLE_MS): void {
   let before = usage();
   setInterval(() => {
     const { processorMs, bytes } = usage();
-    const isDue = bursts.sample((processorMs - before.processorMs) / lookMs, bytes - before.bytes);
-    if (isDue && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX) collect();
+    const share = (processorMs - before.processorMs) / lookMs;
+    if (bursts.sample(share, bytes - before.bytes) && isWorthCollecting(share)) collect();
     before = usage();
   }, lookMs).unref();
+}
+
+/** A working node collects a small heap by itself within seconds, without a pause and without losing optimized code. */
+function isWorthCollecting(share: number): boolean {
+  const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
+  return usedBytes < COLLECTED_HEAP_BYTES_MAX && (share <= BUSY_SHARE || totalBytes > HEAP_BYTES);
 }
 
 /** Detects the end of a burst of work. */
