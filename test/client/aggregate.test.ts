@@ -86,6 +86,32 @@ test('after a conflict, a command reloads its state with a confirmed read', asyn
   assert.deepEqual(reads(), [LOCAL, CONFIRMED, CONFIRMED]);
 });
 
+/** Like {@link start}, with enough reads for the client to learn that its node is the leader. */
+async function startAtLeader() {
+  const started = await start();
+  started.node.targets = { replicas: [], isLeader: true, isBusy: false };
+  while (!started.node.reads.at(-1)?.listTargets) await started.counter.read();
+  started.node.reads.length = 1;
+  return started;
+}
+
+test('on the leader, the first reloads after conflicts are local', async () => {
+  const { counter, increment, loseFirst, reads, states } = await startAtLeader();
+  loseFirst(4);
+  await counter.change(increment);
+  assert.deepEqual(states, [0, 1, 2, 3, 4]);
+  assert.deepEqual(reads(), [LOCAL, LOCAL, LOCAL, LOCAL, CONFIRMED]);
+});
+
+test('if a local reload misses the conflicting event, a confirmed read follows', async () => {
+  const { node, counter, increment, loseFirst, reads, states } = await startAtLeader();
+  node.staleLog = new FakeLog();
+  loseFirst(1);
+  await counter.change(increment);
+  assert.deepEqual(states, [0, 1]);
+  assert.deepEqual(reads(), [LOCAL, LOCAL, CONFIRMED]);
+});
+
 test('a command that keeps conflicting backs off until it times out or is aborted', async () => {
   const { counter, increment, loseFirst, states } = await start({ timeoutMs: 1500 });
   loseFirst(Number.POSITIVE_INFINITY);

@@ -11,7 +11,7 @@ import { tracedEventsOf } from '../tracing/send-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import { Contender } from './contention.js';
 import { isSame, positionOf } from './history.js';
-import type { HistoryReader } from './history-reader.js';
+import type { HistoryReader, Reading } from './history-reader.js';
 import { Load } from './load.js';
 
 export interface CommandOptions extends CallOptions {
@@ -67,6 +67,9 @@ const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'SEQUENCE_REUSED',
 ]);
 
+/** After this many conflicts, reloads are confirmed, in case the node that serves them is no longer the leader. */
+const LOCAL_RELOADS = 3;
+
 type Attempt =
   | { readonly kind: 'appended'; readonly outcome: Outcome }
   | { readonly kind: 'outdated' }
@@ -84,6 +87,7 @@ export class Command<In> {
   private readonly options: ChangeOptions;
   private readonly delivery: Delivery | undefined;
   private readonly contender: Contender;
+  private localReloads = 0;
 
   constructor(
     target: CommandTarget<In>,
@@ -205,6 +209,10 @@ export class Command<In> {
     // A conflict with this client's own command needs no read, because the next append confirms the cached state.
     const mayCatchUp = error.code === 'CONDITION_FAILED' && error.reason === undefined;
     const rest = this.loads.filter((load) => !(mayCatchUp && load.catchUp()));
+    // The leader has applied the conflicting event, so it needs no quorum to return it. Other replicas may lag behind.
+    const { isHomeLeader, isHomeBusy } = this.target.context.spreader;
+    const triesLocal = mayCatchUp && isHomeLeader && !isHomeBusy && ++this.localReloads <= LOCAL_RELOADS;
+    if (triesLocal && (await refresh(rest, 'local'))) return;
     const hasChanged = (await refresh(rest, 'confirmed')) || rest.length < this.loads.length;
     // The conflicting event is not readable by this caller, so a retry would fail again.
     if (error.code === 'CONDITION_FAILED' && !hasChanged) throw error;
@@ -263,6 +271,6 @@ function isOneMoment(loads: readonly Load<unknown>[]): boolean {
 }
 
 /** Returns whether any of the aggregates has changed. */
-async function refresh(loads: readonly Load<unknown>[], consistency: 'confirmed' | undefined): Promise<boolean> {
+async function refresh(loads: readonly Load<unknown>[], consistency: Reading['consistency']): Promise<boolean> {
   return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
 }

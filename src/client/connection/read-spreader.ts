@@ -42,6 +42,11 @@ export class ReadSpreader {
     return this.listing.isBusy;
   }
 
+  /** A hint, which is outdated after an election until the next listing. */
+  get isHomeLeader(): boolean {
+    return this.listing.isLeader;
+  }
+
   homeAt(address: string): ReadTarget {
     if (address !== this.home.address) {
       this.home = targetAt(address);
