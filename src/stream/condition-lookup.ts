@@ -21,7 +21,7 @@ import {
   type PackedBody,
   queriedFieldsOf,
 } from '../wire/index.js';
-import { type EventIndex, loadRows, Search } from './event-index/index.js';
+import { type EventIndex, isAbsent, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
@@ -87,24 +87,41 @@ export class ConditionLookup {
   }
 
   /**
-   * Returns a guard without reading the index, if the conditions are valid and concern only the newest events, as those
-   * of most commands do. If the leader rejects it as outdated, use {@link lookUp}.
+   * Returns a guard without a search, if the conditions are valid and only the newest events can violate them, as with
+   * most commands. If the leader rejects it as outdated, use {@link lookUp}.
    */
   withoutLookup(conditions: readonly AppendCondition[]): Guard | undefined {
-    const { group, events } = this.options;
+    const { group } = this.options;
     if (group.role !== 'leader' || !this.areInUse || this.staleBasis(conditions) !== undefined) return undefined;
     let through = group.state.appliedIndex;
     for (const condition of conditions) {
       const { after } = condition.terms;
-      if (after === undefined) return undefined;
-      const age = group.tail.nextCounter - after.counter;
-      if (age > RECENT_EVENTS.keyed || (age > RECENT_EVENTS.matched && !isKeyed(condition))) return undefined;
-      const located = events.locateCached(after.counter);
-      if (located?.id.actor !== after.actor) return undefined;
-      through = logIndex(Math.min(through, located.index - 1));
+      const holdsThrough = after === undefined ? this.absentThrough(condition) : this.recordBefore(condition, after);
+      if (holdsThrough === undefined) return undefined;
+      through = logIndex(Math.min(through, holdsThrough));
     }
     this.lastUsedIndex = group.state.appliedIndex;
     return { conditions, through, skipsLookup: true };
+  }
+
+  /** Returns the log index before the record that holds `after`, if that is a recent event of this stream. */
+  private recordBefore(condition: AppendCondition, after: EventId): number | undefined {
+    const { group, events } = this.options;
+    const age = group.tail.nextCounter - after.counter;
+    if (age > RECENT_EVENTS.keyed || (age > RECENT_EVENTS.matched && !isKeyed(condition))) return undefined;
+    const located = events.locateCached(after.counter);
+    return located?.id.actor === after.actor ? located.index - 1 : undefined;
+  }
+
+  /** Returns the last indexed record, if it is recent and the condition is on names that have no indexed events. */
+  private absentThrough(condition: AppendCondition): number | undefined {
+    const { group, index, turns } = this.options;
+    if (condition.items !== undefined || !isKeyed(condition) || turns.isDue) return undefined;
+    // `GuardAdmission` does not know about retention, so the events that are left to it must all be retained.
+    const oldestCounter = Math.max(firstOf(group).firstCounter, group.tail.nextCounter - RECENT_EVENTS.keyed);
+    return index.peek((tree) =>
+      tree.tail.nextCounter >= oldestCounter && isAbsent(tree, condition.namespaces) ? tree.tail.index : undefined,
+    );
   }
 
   /**
@@ -155,11 +172,6 @@ export class ConditionLookup {
     if (afterCounter + 1 >= group.state.machine.nextCounter) return undefined;
     const start = afterCounter === 0 ? undefined : await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
-    if (condition.namespaces.names !== undefined) {
-      // A name that is being claimed usually has no events, which a load shows at a fraction of the cost of a search.
-      const terms = { from, to: through, afterCounter, maxBytes: 1 };
-      if ((await index.query(through, (tree) => loadRows(tree, condition, terms)))?.length === 0) return undefined;
-    }
     const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, turns });
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);

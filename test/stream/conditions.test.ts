@@ -139,3 +139,18 @@ test('a recent committed conflict fails a condition even if an uncommitted one f
   await cluster.settle();
   assert.equal(outcomeOf(late), failed);
 });
+
+test('checks new names without updating the index, and finds conflicts in it and after it', async (context) => {
+  const cluster = await elected();
+  const cart = (name: string) => only({ globs: [], subtrees: [`/cart/${name}`] });
+  await submitted(cluster, 1, '/cart/10/added');
+  assert.equal(await submitted(cluster, 1, '/ann', none('/ann')), '2');
+  const { mock } = context.mock.method(cluster.stream(1).index, 'query');
+  assert.equal(await submitted(cluster, 1, '/bob', none('/bob')), '3');
+  assert.equal(await submitted(cluster, 1, '/cart/1/added', cart('1')), '4');
+  assert.equal(await submitted(cluster, 1, '/x', none('/bob')), failed);
+  assert.equal(await submitted(cluster, 1, '/x', cart('1')), failed);
+  assert.equal(mock.callCount(), 0);
+  assert.equal(await submitted(cluster, 1, '/x', cart('10')), failed);
+  assert.equal(await submitted(cluster, 1, '/x', none('/new', '/bob')), failed);
+});

@@ -174,7 +174,7 @@ export interface Guard {
   readonly brokenBy?: NewestEvent | undefined;
   /** Set if the conditions cannot be evaluated against this log. */
   readonly refusal?: FlotillaError | undefined;
-  /** Set if nothing was looked up, because the conditions concern only records after `through`. */
+  /** Set if nothing was searched, because only records after `through` can violate the conditions. */
   readonly skipsLookup?: true;
 }
 

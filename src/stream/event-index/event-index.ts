@@ -174,6 +174,20 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
+   * Runs a synchronous query on the records that are already indexed. Returns undefined if the index is closed or a
+   * read fails. The caller must then use {@link query}, which also repairs the index.
+   */
+  peek<Result>(run: (tree: IndexTree) => Result): Result | undefined {
+    this.usedMs = this.options.clock.nowMs();
+    try {
+      return this.tree && run(this.tree);
+    } catch (error) {
+      if (error instanceof IndexFault) return undefined;
+      throw error;
+    }
+  }
+
+  /**
    * Removes every trace of erased events, by rewriting the runs that cover them. Queries continue meanwhile. Reads of
    * the log must no longer return the erased data. After a crash or a rejection with NOT_READY, call it again.
    */

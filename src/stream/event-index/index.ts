@@ -1,5 +1,6 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
+export { isAbsent } from './absence.js';
 export { IndexBudget } from './budget.js';
 export { childPostings } from './children.js';
 export { EventIndex, type IndexObserver } from './event-index.js';

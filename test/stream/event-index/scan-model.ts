@@ -252,6 +252,10 @@ async function compareCondition(stream: Stream, all: Event[], draws: RandomInput
   for (let round = 0; round < 4; round++) {
     const terms = { ...draws.query(), after: draws.maybe(draws.pick(all).id, 0.6) };
     const expected = all.findLast((event) => event.id.counter > (terms.after?.counter ?? 0) && isMatch(terms, event));
+    const guard = stream['conditions'].withoutLookup(compileConditions([terms]));
+    const oldest = all.find((event) => event.id.counter > (terms.after?.counter ?? 0) && isMatch(terms, event));
+    const located = guard && oldest && (await stream.events.locate(oldest.id.counter));
+    if (guard && located) assert.ok(located.index > guard.through, JSON.stringify(terms));
     const { brokenBy } = await stream['conditions'].lookUp(compileConditions([terms]));
     assert.deepEqual(
       brokenBy && { counter: brokenBy.counter, actor: brokenBy.actor },
