@@ -45,7 +45,8 @@ export class ReadAhead {
   private readonly deferred: DeferredKeys;
   /** The next event's range (see `OpenEvent.first`) starts after this counter. */
   private covered: number;
-  private firstCounter = 1;
+  /** The first retained counter when removed events were last counted. */
+  firstCounter = 1;
   /** A timer that runs while consumers are idle because memory is full. */
   private starving: Timer | 'expired' | undefined;
   private resume: (() => void) | undefined;

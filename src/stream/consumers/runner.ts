@@ -69,6 +69,8 @@ export class Runner {
    */
   private readonly carried = new Set<OpenEvent>();
   private readonly settledCarried = new Set<number>();
+  /** Carried events that retention removed before the change. The new feed neither reads nor counts them. */
+  private readonly removedCarried = new Set<OpenEvent>();
   private joins = 0;
   /** Events that are waiting for a retry. */
   private readonly pauses = new Map<OpenEvent, Timer>();
@@ -136,6 +138,7 @@ export class Runner {
     const { reading, dispatcher, options } = this;
     this.endReading();
     for (const open of [...this.leases.all(), ...this.parking]) {
+      if (!open.isCarried && open.key < reading.readAhead.firstCounter) this.removedCarried.add(open);
       // Settle only the event itself, because the non-matching events just before it may match the new filter.
       open.first = open.counter;
       open.isCarried = true;
@@ -318,6 +321,10 @@ export class Runner {
   private endCarried(open: OpenEvent, isSettled: boolean): void {
     this.carried.delete(open);
     if (isSettled) this.settledCarried.add(open.key);
+    if (this.removedCarried.delete(open) && !isSettled && !open.isErased) {
+      this.progress.pass({ gaps: [[open.key, open.key]], skipped: 1 });
+      this.commitSkips();
+    }
     if (this.isSuspended) return;
     const { duplicate, first } = this.lanes.release(open, isSettled);
     if (duplicate !== undefined) this.dropDuplicate(duplicate);
@@ -535,6 +542,10 @@ export class Runner {
     this.progress.pass({ events, replayed, skipped: isLoss ? events.length : 0 });
     this.readAhead.closed(waiting);
     this.closed(heads);
+    this.commitSkips();
+  }
+
+  private commitSkips(): void {
     // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.
     if (this.progress.hasUncommittedPasses && this.options.log.group.state.machine.settings?.maxBytes === undefined)
       this.progress.flush().catch(() => undefined);

@@ -17,6 +17,24 @@ test('the backlog excludes settled events, and only unsettled removed events cou
   assert.deepEqual([backlog, backlogAgeMs, lag, skipped, group.state.acknowledged], [0, 0, 0, 1, 999]);
 });
 
+test('a removed event that is in flight during an order change counts as skipped if its delivery fails', async () => {
+  const group = await TestGroup.create();
+  await group.append(jobs(4));
+  const consumer = await group.join();
+  const ids = consumer.inbox.map(({ id }) => id);
+  await group.retain(1);
+  await group.update({ order: 'none' });
+  await group.settle(consumer, { acknowledged: ids.slice(0, 1) });
+  assert.deepEqual([group.state.position, group.state.skipped], [3, 0]);
+  await group.settle(consumer, { refused: ids.slice(1, 2).map((id) => ({ id })) });
+  assert.equal(group.state.skipped, 1);
+  await group.update({ order: 'all' });
+  consumer.handle.leave();
+  await group.failOver();
+  assert.deepEqual(await group.work(await group.join()), [4]);
+  assert.deepEqual([group.state.acknowledged, group.state.skipped], [2, 2]);
+});
+
 test('the backlog of a group without consumers counts only matching events, after retention and failover', async () => {
   const group = await TestGroup.create(MAILS);
   await group.append(jobs(1000));
