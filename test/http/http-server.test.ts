@@ -155,6 +155,27 @@ describe('HTTP server', () => {
     assert.equal((await get(port, '/livez')).status, 200);
   });
 
+  it('an oversized URL or header gets a problem that names the limit', async () => {
+    const port = await start();
+    const large = 'x'.repeat(LIMITS.httpHeaderBytes);
+    for (const response of [await get(port, `/v1/${large}`), await get(port, '/livez', { headers: { large } })]) {
+      assert.deepEqual([response.status, response.headers.get('content-type')], [431, 'application/problem+json']);
+      const { code, status, detail } = JSON.parse(await response.text());
+      assert.deepEqual([code, status], ['MESSAGE_TOO_LARGE', 431]);
+      assert.match(detail, new RegExp(`limit of ${LIMITS.httpHeaderBytes} bytes`));
+    }
+  });
+
+  it('other unreadable requests get the default responses of Node.js', async () => {
+    const port = await start({ exposition: () => new Promise(() => undefined) });
+    const chunked = 'GET /metrics HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n';
+    assert.equal(await raw(port, 'BOO\r\n\r\n'), 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
+    assert.match(
+      await raw(port, `${chunked}1;${'x'.repeat(20_000)}\r\n`),
+      /^HTTP\/1\.1 413 .*\r\nConnection: close\r\n\r\n$/,
+    );
+  });
+
   it('a failing callback is logged and returns 500 without a stack trace', async () => {
     const port = await start({
       exposition: async () => {

@@ -16,6 +16,7 @@ import { consoleRoutes } from '../console/console-routes.js';
 import { apiRoutes } from '../routes/api-routes.js';
 import { json, type Route, type RouteResponse } from '../routes/route.js';
 import { acceptSocket } from '../websocket/json-socket.js';
+import { handleClientError } from './client-errors.js';
 import { type HttpConnectionOptions, HttpConnections } from './http-connections.js';
 import { type Api, RequestHandler } from './request-handler.js';
 import { RequestScheduler } from './request-scheduler.js';
@@ -165,6 +166,7 @@ function boundedServer(certificates: ServerCertificates | undefined, handler: Re
   server.timeout = LIMITS.httpIdleMs;
   // Send 100 Continue only if the route reads the body.
   server.on('checkContinue', handler);
+  server.on('clientError', handleClientError);
   return server;
 }
 

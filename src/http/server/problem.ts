@@ -1,5 +1,8 @@
+import { STATUS_CODES } from 'node:http';
 import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError } from '../../base/index.js';
 import { ExpiredDeliveries } from '../../stream/index.js';
+
+export const PROBLEM_TYPE = 'application/problem+json';
 
 /** An error response in the problem details format of RFC 9457. */
 export interface Problem extends Readonly<Record<string, unknown>> {
@@ -25,6 +28,11 @@ export function problemOf(error: FlotillaError): Problem {
     retryAfterMs,
     ...expired,
   };
+}
+
+/** Returns the body of an error response. */
+export function problemText({ status, code, ...rest }: Problem): string {
+  return `${JSON.stringify({ type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest })}\n`;
 }
 
 /** Whether an error can be reported to the caller. Any other error is a bug in the node. */

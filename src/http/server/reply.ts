@@ -1,13 +1,11 @@
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
 import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
 import type { RouteResponse, Send } from '../routes/route.js';
 import { acceptsGzip, gzipTo } from './compression.js';
-import type { Problem } from './problem.js';
-
-const PROBLEM_TYPE = 'application/problem+json';
+import { PROBLEM_TYPE, type Problem, problemText } from './problem.js';
 
 /** Shorter texts are not worth compressing. */
 const COMPRESSED_LENGTH_MIN = 1024;
@@ -83,7 +81,7 @@ export class Reply {
   }
 
   /** Sends an error in the format of RFC 9457. */
-  sendProblem({ status, code, ...rest }: Problem, headers: Headers = {}): void {
+  sendProblem(problem: Problem, headers: Headers = {}): void {
     const { response } = this;
     // The status has already been sent, so close the connection to signal that the response is incomplete.
     if (response.headersSent) {
@@ -91,14 +89,13 @@ export class Reply {
       return;
     }
     // Release 0.1.0a, which had no /v1 API, reported failures under `error`.
-    const deprecated = this.request.url?.startsWith('/v1/') ? {} : { error: rest.detail };
-    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest, ...deprecated };
-    const text = `${JSON.stringify(problem)}\n`;
+    const deprecated = this.request.url?.startsWith('/v1/') ? {} : { error: problem.detail };
+    const text = problemText({ ...problem, ...deprecated });
     const waitSeconds = headers['Retry-After'];
     // An EventSource stops permanently on any status except 200, but reconnects when a stream ends.
     if (waitSeconds !== undefined && isEventSource(this.request.headers))
       this.sendText(200, EVENT_STREAM_TYPE, `retry: ${1000 * Number(waitSeconds)}\n: ${text}\n`);
-    else this.sendText(status, PROBLEM_TYPE, text, headers);
+    else this.sendText(problem.status, PROBLEM_TYPE, text, headers);
   }
 
   private sendText(status: number, contentType: string, text: string, headers: Headers = {}): void {
