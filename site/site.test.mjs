@@ -12,6 +12,11 @@ const SEARCHES = {
   'erase a customer': '/guides/erasure.html',
   'restore a backup': '/operations/backup.html',
   'size a cluster': '/operations/checklist.html',
+  'schema evolution': '/guides/changing-events.html',
+  'delete user data': '/guides/erasure.html',
+  GDPR: '/guides/erasure.html',
+  'disaster recovery': '/operations/recovery.html',
+  'hardware requirements': '/operations/checklist.html',
 };
 const PAGES = [
   '',
