@@ -10,7 +10,7 @@ import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
-import { ConcurrentChange } from './projection-conflicts.js';
+import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
 import { isTracking } from './projection-leases.js';
 import type { ResetProjectionRequest } from './projection-requests.js';
@@ -104,18 +104,21 @@ function requireRoom({ projections, state }: Stream, name: string): void {
   throw new FlotillaError('LIMIT_REACHED', message);
 }
 
-export async function skip(
-  { stream, scope }: StreamContext,
-  request: proto.SkipProjectionEventRequest,
-): Promise<string> {
-  const find = (): Projection => findProjection(stream, request.name, scope);
-  const { name, failure, filter } = find();
+export async function skip(context: StreamContext, request: proto.SkipProjectionEventRequest): Promise<string> {
+  const { name, failure } = findProjection(context.stream, request.name, context.scope);
   const given = request.eventId || (failure?.eventId ?? '');
   if (given === '') {
     const why = failure === undefined ? 'is not failing' : 'has not traced its failure to one event';
     throw invalidArgument(`event_id: is required, because projection "${name}" ${why}`);
   }
-  const event = await eventAt(stream, parseEventId(given, 'event_id'), 'event_id');
+  // The event is chosen only once, because another one may be failing by the time of a retry.
+  return await retryingConflicts(skipEvent)(context, { ...request, eventId: given });
+}
+
+async function skipEvent({ stream, scope }: StreamContext, request: proto.SkipProjectionEventRequest): Promise<string> {
+  const find = (): Projection => findProjection(stream, request.name, scope);
+  const { name, filter } = find();
+  const event = await eventAt(stream, parseEventId(request.eventId, 'event_id'), 'event_id');
   const id = formatEventId(event.id);
   if (scope?.matches(event.namespace) === false) throw noSuchEvent(event.id, 'event_id');
   if (!(await stream.projectionMonitor.matches(filter, event)))

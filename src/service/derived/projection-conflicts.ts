@@ -1,4 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
+import type { StreamContext } from '../routing/dispatcher.js';
 
 const MAX_ATTEMPTS = 10;
 
@@ -13,15 +14,19 @@ export class ConcurrentChange extends FlotillaError {
  * Retries an operator's change against the new epoch. A failing instance acquires and releases its lease for every
  * attempt, so conflicts are most likely when a projection needs repair.
  */
-export function retryingConflicts<Context, Request, Response>(
+export function retryingConflicts<Context extends StreamContext, Request extends { readonly name: string }, Response>(
   change: (context: Context, request: Request) => Promise<Response>,
 ): typeof change {
   return async (context, request) => {
+    const { projections } = context.stream;
+    const created = projections.get(request.name)?.created;
     for (let attempt = 1; ; attempt++) {
       try {
         return await change(context, request);
       } catch (error) {
         if (!(error instanceof ConcurrentChange) || attempt === MAX_ATTEMPTS) throw error;
+        // The change was not meant for another projection that has taken this name.
+        if (projections.get(request.name)?.created !== created) throw error;
       }
     }
   };

@@ -43,7 +43,7 @@ export class ProjectionUseCases {
     this.show = dispatcher.register(OPERATIONS.getProjection, withLeases(show));
     this.list = dispatcher.register(OPERATIONS.listProjections, withLeases(list));
     this.reset = dispatcher.register(OPERATIONS.resetProjection, retryingConflicts(reset));
-    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, retryingConflicts(skip));
+    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, skip);
     this.setFilter = dispatcher.register(OPERATIONS.setProjectionFilter, retryingConflicts(setFilter));
     this.delete = dispatcher.register(OPERATIONS.deleteProjection, withLeases(retryingConflicts(remove)));
   }
