@@ -42,6 +42,15 @@ class MergeSlices implements TimeSlices {
   }
 }
 
+/**
+ * Moves a buffer's memory to a new object, which the next minor collection frees. Chunks live long enough to reach the
+ * old generation, where V8 would let 64 MB of them accumulate.
+ */
+function free({ buffer, byteLength }: Uint8Array): void {
+  if (buffer instanceof ArrayBuffer && buffer.byteLength === byteLength)
+    structuredClone(buffer, { transfer: [buffer] });
+}
+
 /** The running merges, by id. They interleave whenever one waits for a read. */
 const running = new Map<number, MergeSlices>();
 
@@ -54,7 +63,7 @@ async function merge(id: number, directory: string, job: MergeJob): Promise<void
   const folder = new StoredIndexFolder(directory, settings);
   let outcome: MergeOutcome = null;
   try {
-    await mergeRuns(folder, job, slices);
+    await mergeRuns({ read: folder.read.bind(folder), write: folder.write.bind(folder), free }, job, slices);
   } catch (error) {
     if (!(error instanceof IndexFault)) throw error;
     outcome = { kind: error.kind, message: error.message };

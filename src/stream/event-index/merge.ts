@@ -5,7 +5,7 @@ import type { Block, Row } from './block.js';
 import type { IndexFolder, MergeJob } from './folder.js';
 import { type Posting, readPosting } from './posting.js';
 import { purged } from './purge.js';
-import { Run, type StoredLeaf } from './run.js';
+import { Run, type RunSource, type StoredLeaf } from './run.js';
 import { RunWriter } from './run-writer.js';
 
 interface Input {
@@ -20,7 +20,7 @@ interface Input {
 
 /** Merges runs into one compressed run, without the postings that retention or the job's purge has removed. */
 export async function mergeRuns(
-  folder: Pick<IndexFolder, 'read' | 'write'>,
+  folder: RunSource & Pick<IndexFolder, 'write'>,
   job: MergeJob,
   turns: TimeSlices = UNSLICED,
 ): Promise<void> {

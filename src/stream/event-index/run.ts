@@ -72,6 +72,14 @@ export interface StoredLeaf {
   readonly offset: number;
 }
 
+export interface RunSource extends Pick<IndexFolder, 'read'> {
+  /**
+   * Frees a chunk of leaves, once two further chunks have been read. Set it only for a single pass that keeps no older
+   * leaf than the previous one.
+   */
+  readonly free?: (bytes: Uint8Array) => void;
+}
+
 /** A run: an immutable file of sorted keys and their postings, like an SSTable. */
 export class Run implements IndexPart {
   readonly name: string;
@@ -88,9 +96,11 @@ export class Run implements IndexPart {
   readonly cached = new Map<number, Block>();
   /** Undefined if no block is to be cached. */
   cache: BlockCache | undefined;
-  private readonly folder: Pick<IndexFolder, 'read'>;
+  private readonly folder: RunSource;
+  /** The chunks that `folder.free` has not been called for, oldest first. */
+  private readonly chunks: Uint8Array[] = [];
 
-  private constructor(folder: Run['folder'], name: string, header: RunHeader, cache?: BlockCache) {
+  private constructor(folder: RunSource, name: string, header: RunHeader, cache?: BlockCache) {
     this.folder = folder;
     this.name = name;
     this.header = header;
@@ -101,7 +111,7 @@ export class Run implements IndexPart {
     this.cache = cache;
   }
 
-  static async open(folder: Run['folder'], name: string, cache?: BlockCache): Promise<Run> {
+  static async open(folder: RunSource, name: string, cache?: BlockCache): Promise<Run> {
     const json = asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name));
     const { format, ...header } = JSON.parse(json) as RunHeader & { readonly format: number };
     if (format !== RUN_FORMAT) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
@@ -170,6 +180,8 @@ export class Run implements IndexPart {
     const taken = leaves.splice(0, Math.max(1, fitting));
     const last = present(taken.at(-1), 'no leaves to read');
     const bytes = await this.folder.read(this.name, start, last.offset + last.count - start);
+    const unused = this.folder.free !== undefined && this.chunks.push(bytes) > 2 ? this.chunks.shift() : undefined;
+    if (unused !== undefined) this.folder.free?.(unused);
     return taken.map(({ offset, count }) => ({
       offset,
       stored: bytes.subarray(offset - start, offset - start + count),

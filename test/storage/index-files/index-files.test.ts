@@ -19,7 +19,7 @@ import { scratchDirectory } from '../fixture.js';
 const BUILT = new URL('../../../dist/src/storage/index-files/merge-thread.js', import.meta.url).href;
 
 /** Creates an index directory with four runs, of which at most two stay open. */
-async function withRuns(t: TestContext) {
+async function withRuns(t: TestContext, recordsPerRun = 50) {
   const directory = join(await scratchDirectory(t), 'index');
   const openFiles = new OpenFiles(nodeFiles, 2);
   const folder = new StoredIndexFolder(directory, {
@@ -31,12 +31,12 @@ async function withRuns(t: TestContext) {
   t.after(() => folder.close());
   const records = recordsOf(
     Array.from({ length: 500 }, (_, at) => `/a/${at}`),
-    200,
+    4 * recordsPerRun,
   );
   const inputs: string[] = [];
   let table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   while (inputs.length < 4) {
-    for (const record of records.splice(0, 50)) finish(table.adding(record));
+    for (const record of records.splice(0, recordsPerRun)) finish(table.adding(record));
     const coverage = { incarnation: '', ...table };
     inputs.push(runName(table));
     await folder.write(runName(table), async (output) => finish(table.writing(new RunWriter(output, coverage, false))));
@@ -60,7 +60,9 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
 
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
   const { mergeInThread } = await import(BUILT);
-  const { directory, folder, job } = await withRuns(t);
+  const { directory, folder, job } = await withRuns(t, 2000);
+  // The thread frees a chunk of 256 KiB when it has read two more.
+  assert.ok((await readFile(join(directory, job.inputs[0] ?? ''))).byteLength > 3 * 256 * 1024);
   const purge = { through: 200, counters: [[100, 120]] as const };
   const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged', purge }];
   const stop = new AbortController();
