@@ -28,7 +28,10 @@ export async function drawChart(file: string, ratioOf: (figure: string) => numbe
   const { spec } = compile({
     width: 380,
     padding: 12,
-    config: { axis: { labelFontSize: 12, titleFontSize: 12 }, legend: { labelFontSize: 12 } },
+    config: {
+      axis: { labelFontSize: 12, titleFontSize: 12, labelLimit: 0 },
+      legend: { labelFontSize: 12, labelLimit: 0 },
+    },
     layer: [
       {
         data: { values },
