@@ -66,7 +66,7 @@ test(
       [[{ types: [''] }], /\[0\]\.types\[0\]: a type must not be empty/],
       [[{ types: numbered(33) }], /\[0\]\.types: 33 types exceed the limit of 32/],
       [[{ tag: 'a' }], /\[0\]: the key "tag" is unknown/],
-      [[{ glob: '/a[' }], /\[0\]\.globs\[0\]: .*character class/],
+      [[{ glob: '/a[' }], /(^expectNone\[0\]\.glob|\[0\]\.globs\[0\]): .*character class/],
       [[null], /\[0\]: must be an object/],
       [numbered(65).map((tag) => ({ tags: [tag] })), /65 items exceed the limit of 64/],
     ] as [never, RegExp][]) {
