@@ -74,7 +74,7 @@ export interface BackupManifest {
  *     records-<from>-<to>    records; the first and last index have 16 digits each
  *     lock/                  locked while a backup is being written
  *
- * A file that an erasure has replaced has the start of its hash appended to its name.
+ * A file that an erasure has replaced has the first 16 digits of its hash appended to its name.
  *
  * Files are never modified. Each is written under a temporary name, fsynced and renamed, and becomes part of the backup
  * once the manifest lists it. A crash therefore leaves a valid backup, either the previous one or a later one.

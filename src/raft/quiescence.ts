@@ -22,7 +22,7 @@ import { suspectFollower, trustsQuorum, wasSparse } from './sparse-heartbeats.js
  * none, so that follower times out one election timeout later. Quiescence does not affect safety: votes, commits and
  * reads follow the usual rules.
  *
- * docs/internals/multi-raft.md lists the failure cases.
+ * docs/internals/multi-raft.md lists further failure cases.
  */
 
 const AWAKE = { name: 'awake' } as const;
