@@ -56,7 +56,7 @@ test(
       await assert.rejects(client.append([valid], { expectNone: [{ tags }] }), invalid(message));
       await assert.rejects(textsOf(client.read({ tags })), invalid(message));
     }
-    for (const [anyOf, message] of [
+    for (const [anyOf, message, appendMessage = message] of [
       [[], /at least one/],
       [[{ tags: ['a'] }, {}], /\[1\]: an item needs a glob, types or tags/],
       [[{ tags: undefined }], /\[0\]: an item needs a glob, types or tags/],
@@ -66,11 +66,11 @@ test(
       [[{ types: [''] }], /\[0\]\.types\[0\]: a type must not be empty/],
       [[{ types: numbered(33) }], /\[0\]\.types: 33 types exceed the limit of 32/],
       [[{ tag: 'a' }], /\[0\]: the key "tag" is unknown/],
-      [[{ glob: '/a[' }], /(^expectNone\[0\]\.glob|\[0\]\.globs\[0\]): .*character class/],
+      [[{ glob: '/a[' }], /\[0\]\.globs\[0\]: .*character class/, /^expectNone\[0\]\.glob: .*character class/],
       [[null], /\[0\]: must be an object/],
       [numbered(65).map((tag) => ({ tags: [tag] })), /65 items exceed the limit of 64/],
-    ] as [never, RegExp][]) {
-      await assert.rejects(client.append([valid], { expectNone: anyOf }), invalid(message));
+    ] as [never, RegExp, RegExp?][]) {
+      await assert.rejects(client.append([valid], { expectNone: anyOf }), invalid(appendMessage));
       await assert.rejects(textsOf(client.read({ anyOf })), invalid(message));
       await assert.rejects(async () => client.group('a', { anyOf }).create(), invalid(message));
     }
