@@ -6,3 +6,6 @@ export const VERSION_4 = 4;
 
 /** The cluster version of release 0.3.0. */
 export const VERSION_5 = 5;
+
+/** The cluster version of release 0.4.0. */
+export const VERSION_6 = 6;

@@ -1,4 +1,4 @@
-import { FlotillaError, present, toFlotillaError, VERSION_4, VERSION_5 } from '../../base/index.js';
+import { FlotillaError, present, toFlotillaError, VERSION_4, VERSION_5, VERSION_6 } from '../../base/index.js';
 import { operationOfRpc, type Requirement, requirementOf } from '../../operations/index.js';
 import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
@@ -22,7 +22,7 @@ export interface RetryCallOptions extends RetryOptions {
 }
 
 /** The first release that supports each cluster version. Earlier releases do not report a version. */
-const RELEASES: Readonly<Record<number, string>> = { [VERSION_4]: '0.2.0', [VERSION_5]: '0.3.0' };
+const RELEASES: Readonly<Record<number, string>> = { [VERSION_4]: '0.2.0', [VERSION_5]: '0.3.0', [VERSION_6]: '0.4.0' };
 
 export function unsupported({ feature, version }: Requirement): string {
   return `does not support ${feature}; upgrade to ${RELEASES[version]} or later`;
