@@ -27,5 +27,6 @@ export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js'
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
+export * from './version-error.js';
 export * from './words.js';
 export * from './work.js';

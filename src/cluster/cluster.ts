@@ -1,5 +1,6 @@
 import {
   type ActorId,
+  FIRST_VERSION,
   FlotillaError,
   type GroupId,
   groupId,
@@ -8,7 +9,9 @@ import {
   type Member,
   type NodeInstance,
   sameInstance,
+  UNKNOWN_VERSION,
   type Voucher,
+  versionError,
 } from '../base/index.js';
 import {
   type ApiKey,
@@ -55,6 +58,7 @@ export class Cluster {
   private readonly clock: Clock;
   private readonly listeners: ((state: ClusterState) => void)[] = [];
   private seen: ClusterState;
+  private versionFromPeers = FIRST_VERSION;
   /** The streams by lowercase name, and the catalogue from which this index was built. */
   private names: { readonly of: ClusterState['streams']; readonly entries: ReadonlyMap<string, CatalogueEntry> };
 
@@ -74,9 +78,26 @@ export class Cluster {
     return this.group.members.isAdmitted ? this.group.state.machine.state : UNKNOWN_STATE;
   }
 
+  /**
+   * The highest cluster version that this node knows to be active. A node that is fetching the cluster state, as after
+   * a resync, relies on its peers, and has UNKNOWN_VERSION until one of them reports an activation.
+   */
+  get activeVersion(): number {
+    const { activeVersion, clusterId } = this.state;
+    const version = Math.max(activeVersion, this.versionFromPeers);
+    if (version > FIRST_VERSION || clusterId !== '') return version;
+    const { isAdmitted, votes } = this.group.members;
+    return isAdmitted && votes ? version : UNKNOWN_VERSION;
+  }
+
+  /** Records a version that an authenticated member reports as active. */
+  observeActiveVersion(version: number): void {
+    this.versionFromPeers = Math.max(this.versionFromPeers, version);
+  }
+
   /** Whether this node knows that a cluster version is active. Once true, it stays true. */
   isActive(version: number): boolean {
-    return this.state.activeVersion >= version;
+    return this.activeVersion >= version;
   }
 
   /**
@@ -92,11 +113,7 @@ export class Cluster {
       await this.until(() => this.isActive(version), late.signal);
     } catch (error) {
       if (!late.signal.aborted) throw error;
-      throw new FlotillaError(
-        'UPGRADE_NEEDED',
-        `${feature} requires cluster version ${version}, but version ${this.state.activeVersion} is active; upgrade ` +
-          'and start every member',
-      );
+      if (!this.isActive(version)) throw versionError(feature, version, this.activeVersion);
     } finally {
       timer.cancel();
     }

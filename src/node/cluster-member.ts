@@ -73,7 +73,7 @@ export class ClusterMember {
   private readonly erasureListeners: OnErased[] = [];
 
   constructor(options: ClusterMemberOptions) {
-    const { config, logging, metrics, self, founded, versions, formation, onFatal } = options;
+    const { config, logging, metrics, self, founded, versions, onFatal } = options;
     const { directory, storage } = options.data;
     const { secret, bootCounter, boots } = directory.identity;
     const { clusterId } = founded;
@@ -104,14 +104,7 @@ export class ClusterMember {
       },
       events: countedEvents(metrics, () => replication),
       checkBody: (body) => runSliced(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
-      // A peer's hello may report a different address from the one in the cluster state.
-      onCaller: () => {
-        replication.peerCalled();
-        formation.setMembers(
-          known.members.map((member) => links.located(member)),
-          bootstrap.keys.pins,
-        );
-      },
+      onCaller: () => this.peerCalled(),
       onFatal,
       logger,
       security: options.channel,
@@ -330,20 +323,37 @@ export class ClusterMember {
     clearTimeout(this.unlinkTimer);
   }
 
+  /** A peer's hello may report a different address or active version from those in the cluster state. */
+  private peerCalled(): void {
+    this.followVersion();
+    this.replication.peerCalled();
+    this.reportMembers();
+  }
+
+  private reportMembers(): void {
+    const located = this.known.members.map((member) => this.links.located(member));
+    this.options.formation.setMembers(located, this.bootstrap.keys.pins);
+  }
+
+  /** Adopts the active version from the cluster state or from a peer's hello, whose range starts at that version. */
+  private followVersion(): void {
+    const { versions, data, onFatal } = this.options;
+    const { cluster } = this.replication;
+    for (const caller of this.links.callers()) cluster.observeActiveVersion(caller.versions.lowest);
+    versions.follow(cluster.activeVersion);
+    data.directory.recordVersion(cluster.activeVersion).catch(onFatal);
+  }
+
   /** Applies a cluster state. Links to new members open immediately, and links to removed ones close after a delay. */
   private follow(state: ClusterState): void {
     const { known, links } = this;
-    const { versions, formation, founded, self, onFatal } = this.options;
+    const { founded, self, onFatal } = this.options;
     const { directory } = this.options.data;
     const { keys } = this.bootstrap;
-    versions.follow(state.activeVersion);
-    directory.recordVersion(state.activeVersion).catch(onFatal);
+    this.followVersion();
     if (state.migratedKeys !== undefined) keys.follow(state.migratedKeys);
     links.setMembers(known.follow(state));
-    formation.setMembers(
-      known.members.map((member) => links.located(member)),
-      keys.pins,
-    );
+    this.reportMembers();
     directory.updateMembers(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
     if (!known.hasSelf) return;
     clearTimeout(this.unlinkTimer);

@@ -92,7 +92,7 @@ export class Service {
     this.admission = new AppendAdmission({
       limits,
       metrics,
-      activeVersion: () => view().cluster?.state.activeVersion ?? 0,
+      activeVersion: () => view().cluster?.activeVersion ?? 0,
     });
     this.intake = this.admission;
     const dispatcher = new Dispatcher(options.relay, streams, view);

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { LIMITS, UNKNOWN_VERSION, versionError } from '../base/index.js';
 import type { StreamOptions } from './stream-group.js';
 
 const POLL_MS = 20;
@@ -17,10 +17,10 @@ export interface VersionedFeature {
 /**
  * Throws UPGRADE_NEEDED unless every cluster member supports a feature. Followers check too, before they forward. A new
  * cluster takes a moment to activate its version, so a replica that has just started waits briefly and then throws the
- * retryable NOT_READY.
+ * retryable NOT_READY. So does a replica without a leader, whose node may have missed the activation.
  */
 export async function requireFeature(
-  { activeVersion, clock }: StreamOptions,
+  { activeVersion, clock, group }: StreamOptions,
   { name, version }: VersionedFeature,
   startedMs: number,
   arrivedMs: number,
@@ -28,10 +28,10 @@ export async function requireFeature(
   while (activeVersion.current < version) {
     const isStarting = arrivedMs - startedMs < LIMITS.scheduleActivationMs;
     if (!isStarting || clock.nowMs() - arrivedMs >= WAIT_MS)
-      throw new FlotillaError(
-        isStarting ? 'NOT_READY' : 'UPGRADE_NEEDED',
-        `${name} requires cluster version ${version}, but version ${activeVersion.current} is active; ` +
-          'upgrade and start every member',
+      throw versionError(
+        name,
+        version,
+        isStarting || group.leader === undefined ? UNKNOWN_VERSION : activeVersion.current,
       );
     await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
   }

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { groupId } from '../../src/base/index.js';
+import { groupId, unrestricted } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { createLogging, createMetrics, resolveConfig } from '../../src/node/index.js';
 import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
@@ -38,7 +38,7 @@ async function startCluster(context: TestContext, versions = SUPPORTED_VERSIONS)
   });
   await Promise.all([1, 2, 3].map(start));
   await client.produce({ namespace: '/n', data: 'before' });
-  return { nodes, client, start, path: (actor: number, name: string) => join(dataDir, `node-${actor}`, name) };
+  return { nodes, client, hosts, start, path: (actor: number, name: string) => join(dataDir, `node-${actor}`, name) };
 }
 
 /** Closes a replica's hard state and marker, as happens after it has been idle. */
@@ -74,6 +74,29 @@ test('a running leader replaces its unwritable stream replica, then its group 0 
   const texts: string[] = [];
   for await (const event of client.read()) texts.push(event.text());
   assert.deepEqual(texts, ['before', 'during', 'after']);
+});
+
+test('a node that is refetching the cluster state takes the active version from its peers', async (context) => {
+  const { nodes, client, hosts, start, path } = await startCluster(context);
+  const tagged = [{ namespace: '/n', tags: ['customer:7'] }];
+  const activeVersionOn = (actor) => nodes.get(actor).service.cluster.activeVersion(unrestricted('test'));
+  for (const actor of nodes.keys())
+    await until('the version is active', async () => (await activeVersionOn(actor)) === SUPPORTED_VERSIONS.highest);
+  await client.append(tagged);
+  await Promise.all([...nodes.values()].map((node) => node.stop('a disk fails')));
+  rmSync(path(1, 'groups/0/hard-state'));
+
+  await start(1);
+  const impatient = new FlotillaClient({ hosts: hosts[0], timeoutMs: 500 });
+  context.after(() => impatient.close());
+  await assert.rejects(impatient.append(tagged, { idempotencyKey: 'a' }), { retryable: true });
+
+  // Without node 3, group 0 has no majority, but the stream has one.
+  await start(2);
+  const direct = new FlotillaClient({ hosts: hosts[0], followLeader: false });
+  context.after(() => direct.close());
+  assert.equal((await direct.append(tagged, { idempotencyKey: 'a' })).count, 1);
+  assert.equal(await activeVersionOn(1), SUPPORTED_VERSIONS.highest);
 });
 
 test('before cluster version 4, one corrupt replica makes the whole node resync', async (context) => {

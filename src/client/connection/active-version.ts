@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, UNKNOWN_VERSION, versionError } from '../../base/index.js';
 import type { Requirement } from '../../operations/index.js';
 import { proto } from '../../wire/index.js';
 import { callNode, unsupported, withRetry } from './call-with-retry.js';
@@ -23,6 +23,8 @@ export function whenActive(context: ClientContext, needed: Requirement): Promise
     pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
     if (pool.activeVersion >= needed.version) return;
     mayActivate = listed.highestVersion >= needed.version;
+    if (mayActivate && listed.activeVersion === UNKNOWN_VERSION)
+      throw versionError(needed.feature, needed.version, UNKNOWN_VERSION);
     throw new FlotillaError('UPGRADE_NEEDED', `${mayActivate ? 'a cluster member' : address} ${unsupported(needed)}`);
   });
 }

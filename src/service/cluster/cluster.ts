@@ -94,7 +94,7 @@ export class ClusterUseCases {
   /** The active cluster version, which tells a client whether it may compress batches. */
   async activeVersion(caller: Caller): Promise<number> {
     authorizeCall(uncounted(caller), OPERATIONS.listMembers);
-    return this.view().cluster?.state.activeVersion ?? 0;
+    return this.view().cluster?.activeVersion ?? 0;
   }
 
   /** Returns this node's status and, unless `localOnly` is set, the status that each other member reports. */
@@ -104,7 +104,7 @@ export class ClusterUseCases {
     const view = this.view();
     const { clusterId, self, members, cluster } = view;
     const own = ownStatus(view);
-    const activeVersion = cluster?.state.activeVersion ?? 0;
+    const activeVersion = cluster?.activeVersion ?? 0;
     if (localOnly) return { clusterId, actor: self.actor, nodes: [own], activeVersion };
     const others = members.filter(({ actor }) => actor !== self.actor);
     const asked = others.map(async (member) => (await this.fetchNodeStatus(member)) ?? unreachable(member));

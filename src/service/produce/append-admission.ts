@@ -1,4 +1,13 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_5 } from '../../base/index.js';
+import {
+  type Caller,
+  counter,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  UNKNOWN_VERSION,
+  VERSION_5,
+  versionError,
+} from '../../base/index.js';
 import {
   type AppendCondition,
   type ConditionTerms,
@@ -176,7 +185,7 @@ export class AppendAdmission {
   private readonly sessions = new Set<Stoppable>();
   private stopping: FlotillaError | undefined;
 
-  constructor({ limits, metrics, activeVersion = () => 0 }: AppendAdmissionOptions) {
+  constructor({ limits, metrics, activeVersion = () => UNKNOWN_VERSION }: AppendAdmissionOptions) {
     this.activeVersion = activeVersion;
     this.limits = limits;
     this.metrics = metrics;
@@ -265,11 +274,7 @@ export class AppendAdmission {
     const packed = checkBatch(content, this.limits);
     // An older node would ignore a key or part of a query.
     const feature = this.storesKeys ? undefined : version5FeatureOf(batch, packed);
-    if (feature !== undefined)
-      throw new FlotillaError(
-        'UPGRADE_NEEDED',
-        `${feature} requires cluster version ${VERSION_5}; upgrade and start every member`,
-      );
+    if (feature !== undefined) throw versionError(feature, VERSION_5, this.activeVersion());
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }

@@ -1,0 +1,15 @@
+import { FlotillaError } from './errors.js';
+
+/** Stands for the active cluster version on a node that has yet to learn it. */
+export const UNKNOWN_VERSION = 0;
+
+/** Returns the error for a feature whose cluster version is not known to be active. */
+export function versionError(feature: string, needed: number, active: number): FlotillaError {
+  const requirement = `${feature} requires cluster version ${needed}`;
+  return active === UNKNOWN_VERSION
+    ? new FlotillaError('NOT_READY', `${requirement}, which this node has not seen activated yet; try again`)
+    : new FlotillaError(
+        'UPGRADE_NEEDED',
+        `${requirement}, but version ${active} is active; upgrade and start every member`,
+      );
+}
