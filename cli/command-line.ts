@@ -1,5 +1,5 @@
 import { Command, CommanderError, Option } from 'commander';
-import { oneLine } from '../src/base/index.js';
+import { MASK, maskSecrets, oneLine } from '../src/base/index.js';
 import { VERSION } from '../src/node/config/index.js';
 import { findSubcommand, withAliases } from './aliases.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
@@ -115,8 +115,11 @@ function prepared(command: Command): Command {
     .helpOption('-h, --help', 'show this help')
     .configureOutput({
       outputError: (text, write) => {
-        const hint = text.startsWith('error: unknown option') ? ` (${fullName(command)} --help lists them)` : '';
-        write(`${oneLine(text.trim())}${hint}\n`);
+        const isUnknown = text.startsWith('error: unknown option');
+        // The value of a misspelled option may be a password.
+        const shown = isUnknown ? text.replace(/=.*'/s, `=${MASK}'`) : text;
+        const hint = isUnknown ? ` (${fullName(command)} --help lists them)` : '';
+        write(`${oneLine(maskSecrets(shown.trim()))}${hint}\n`);
       },
     });
   // Makes the usage line show the command as it is typed.
@@ -186,11 +189,10 @@ function misplaced(found: CommandWord): number {
 }
 
 function unknownCommand(word: string): number {
+  const quoted = JSON.stringify(maskSecrets(word).slice(0, 64));
   const similar = similarName(word, NAMES);
   const suggestion = similar === undefined ? '' : `; did you mean ${similar}?`;
-  return usage(
-    `unknown command ${JSON.stringify(word.slice(0, 64))}${suggestion} (flotilla --help lists the commands)`,
-  );
+  return usage(`unknown command ${quoted}${suggestion} (flotilla --help lists the commands)`);
 }
 
 function usage(message: string): number {

@@ -1,6 +1,6 @@
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { messageOf } from '../../src/base/index.js';
+import { containsSecret, messageOf } from '../../src/base/index.js';
 import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
 import { permissionsOf } from '../../src/platform/index.js';
 import { warn } from '../io/output.js';
@@ -43,7 +43,7 @@ export async function contextOf(name: string | undefined): Promise<Context> {
   const context = byName.get(chosen);
   if (context === undefined)
     throw new Error(`${path} has no context ${JSON.stringify(chosen)}${contextListText(byName)}`);
-  const isSecret = context.has('api-key') || context.has('token');
+  const isSecret = context.has('api-key') || context.has('token') || [...context.values()].some(containsSecret);
   if (isSecret && (permissionsOf(path) & 0o007) !== 0)
     warn(`other users can read the secrets in ${path}; run: chmod 600 ${path}`);
   return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
@@ -55,5 +55,6 @@ export function contextListText(byName: Contexts['byName']): string {
 
 /** Resolves a relative path against the config file's directory, because commands can run from anywhere. */
 function pathIn(file: string, path: string): string {
+  if (containsSecret(path)) return path;
   return path.startsWith('~/') ? join(homedir(), path.slice(2)) : resolve(dirname(file), path);
 }

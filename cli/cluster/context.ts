@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { pageOf } from '../../src/base/index.js';
+import { hasCredentials, MASK, maskSecrets, pageOf } from '../../src/base/index.js';
 import { type Contexts, loadContexts } from '../../src/node/config/index.js';
 import { addPageOptions, Settings } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
@@ -56,8 +56,8 @@ function summariesOf(contexts: Contexts | undefined): Summary[] {
   return [...(contexts?.byName ?? [])].map(([name, context]) => ({
     name,
     current: name === contexts?.current,
-    host: context.get('host') ?? 'localhost',
-    stream: context.get('stream') ?? 'default',
+    host: hasCredentials(context.get('host') ?? '') ? MASK : (context.get('host') ?? 'localhost'),
+    stream: maskSecrets(context.get('stream') ?? 'default'),
   }));
 }
 

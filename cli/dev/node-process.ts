@@ -76,9 +76,17 @@ export class NodeProcess {
     this.child.kill('SIGKILL');
   }
 
+  /** Whether the node has warned that it serves secured data without a cluster key. */
+  get runsUnsecured(): boolean {
+    return this.readLog().includes('"unsecured":true');
+  }
+
+  private readLog(): string {
+    return existsSync(this.logPath) ? readFileSync(this.logPath).toString('utf8', this.logStart).trim() : '';
+  }
+
   lastLogLines(): string {
-    const written = existsSync(this.logPath) ? readFileSync(this.logPath).toString('utf8', this.logStart).trim() : '';
-    const lines = (written || '(nothing)').split('\n').slice(-SHOWN_LINES);
+    const lines = (this.readLog() || '(nothing)').split('\n').slice(-SHOWN_LINES);
     return escapeControls([`Its last log lines (${this.logPath}):`, ...lines].join('\n  '));
   }
 }

@@ -1,8 +1,9 @@
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { LIMITS, messageOf } from '../../src/base/index.js';
+import { actorId, LIMITS, messageOf } from '../../src/base/index.js';
 import { resolveConfig, type ServerConfig } from '../../src/node/config/index.js';
-import { actorsIn } from '../../src/storage/directory/index.js';
+import { actorsIn, nodePathOf, securedMarkerPath } from '../../src/storage/directory/index.js';
 import { warn } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 import { type DevOptions, HOST, layoutOf, layoutsOf } from './layout.js';
@@ -15,9 +16,19 @@ export async function preflight(options: DevOptions): Promise<ServerConfig> {
     readFile: (path) => readTextFile(path, LIMITS.configFileBytes),
   });
   if ('problems' in resolution) throw new Error(resolution.problems.join('; '));
+  requireKeyIfSecured(options, resolution.config);
   for (const port of layoutsOf(options).flatMap((node) => [node.port, node.httpPort])) await requireFree(port);
   await checkExistingNodes(options);
   return resolution.config;
+}
+
+/** The nodes would refuse too, but their error names flags that this command does not have. */
+function requireKeyIfSecured({ dataDir }: DevOptions, { clusterKeys, insecure }: ServerConfig): void {
+  if (clusterKeys.length > 0 || insecure || !existsSync(securedMarkerPath(nodePathOf(dataDir, actorId(1))))) return;
+  throw new Error(
+    `${dataDir} belongs to a secured cluster; set FLOTILLA_SERVER_CLUSTER_KEY, ` +
+      'or set FLOTILLA_SERVER_INSECURE=true to give every caller full access',
+  );
 }
 
 async function requireFree(port: number): Promise<void> {

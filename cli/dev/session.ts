@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { escapeControls, messageOf } from '../../src/base/index.js';
+import { escapeControls, maskSecrets, messageOf } from '../../src/base/index.js';
 import type { ServerConfig } from '../../src/node/config/index.js';
 import { stopSignals } from '../../src/platform/index.js';
 import { alignedLines, EXIT } from '../io/output.js';
@@ -57,6 +57,10 @@ export class Session {
         screen.print(`Node ${node.layout.actor} is ready (process ${node.process.pid})`);
       }),
     );
+    if (cluster.nodes.some((node) => node.process.runsUnsecured))
+      screen.print(
+        'warning: API keys and users are not enforced; set FLOTILLA_SERVER_CLUSTER_KEY to secure the cluster',
+      );
     const hasView = !options.plain && isInteractive();
     cluster.onLoss = (node) => this.reportLoss(node, hasView);
     await demo?.startDemo({ hosts, ...credentials }, (message) => screen.print(message), signal);
@@ -100,7 +104,7 @@ export class Session {
     if (this.stopping.signal.aborted) return;
     this.exitCode = EXIT.failed;
     this.stopping.abort();
-    process.stderr.write(`error: ${escapeControls(message)}\n`);
+    process.stderr.write(`error: ${escapeControls(maskSecrets(message))}\n`);
   }
 }
 

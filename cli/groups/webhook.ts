@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { GROUP_ORDERS, LIMITS, oneLine, SHARED_SETTING_NAMES } from '../../src/base/index.js';
+import { GROUP_ORDERS, LIMITS, oneLine, parseSecretFile, SHARED_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
@@ -108,7 +108,7 @@ function headersOf(settings: Settings): Record<string, string> | undefined {
     if (headers.has(name)) throw new Error('a header name is specified twice');
     headers.set(name, line.slice(colon + 1).trim());
   };
-  settings.parsed('header-file', (path) => linesOf(readTextFile(path)).forEach(add));
+  settings.parsed('header-file', (path) => parseSecretFile(path, readTextFile, linesOf).forEach(add));
   // Values can contain commas, so the environment variable has one header per line.
   if (settings.isFlagGiven('header')) settings.checked('header', () => settings.list('header')?.forEach(add));
   else settings.parsed('header', (text) => linesOf(text).forEach(add));

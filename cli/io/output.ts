@@ -3,6 +3,7 @@ import {
   ERRORS,
   escapeControlsInJson,
   FlotillaError,
+  maskSecrets,
   messageOf,
   oneLine,
   SIZE_UNITS,
@@ -138,7 +139,7 @@ export function warn(message: string): void {
 
 /** Prints one line to stderr. On a terminal, it replaces the line of {@link withProgress}. */
 export function note(message: string): void {
-  process.stderr.write(`${process.stderr.isTTY ? CLEARED_LINE : ''}${oneLine(message)}\n`);
+  process.stderr.write(`${process.stderr.isTTY ? CLEARED_LINE : ''}${oneLine(maskSecrets(message))}\n`);
 }
 
 const CLEARED_LINE = '\r\x1b[K';

@@ -1,3 +1,5 @@
+import { maskSecrets } from './secrets.js';
+
 /** A failure that is not expected to succeed on retry. */
 const NOT_RETRYABLE = { exit: 1, retryable: false } as const;
 /** The call had no effect, and a retry may succeed. */
@@ -298,7 +300,10 @@ export class FlotillaError extends Error {
       hadNoEffect?: boolean;
     } = {},
   ) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause });
+    super(
+      maskSecrets(String(message ?? '')),
+      options.cause === undefined ? undefined : { cause: maskedCause(options.cause) },
+    );
     this.code = code;
     if (options.reason !== undefined) this.reason = options.reason;
     this.leader = options.leader;
@@ -323,6 +328,24 @@ export class FlotillaError extends Error {
     const row: ErrorRow = ERRORS[this.code];
     return row.uncertain === true && this.hadNoEffect !== true;
   }
+}
+
+/** A chain of causes can be circular. */
+const CAUSE_DEPTH_MAX = 8;
+
+/** Returns the cause itself, unless it quotes a secret. A copy omits fields such as `path`, which repeat the secret. */
+function maskedCause(error: unknown, depth = 0): unknown {
+  if (typeof error === 'string') return maskSecrets(error);
+  if (!isError(error) || typeof error.message !== 'string' || depth === CAUSE_DEPTH_MAX) return error;
+  const message = maskSecrets(error.message);
+  const cause = maskedCause(error.cause, depth + 1);
+  if (message === error.message && cause === error.cause) return error;
+  const copy = new Error(message, cause === undefined ? undefined : { cause });
+  return Object.assign(
+    copy,
+    { name: error.name, stack: maskSecrets(String(error.stack)) },
+    'code' in error && { code: error.code },
+  );
 }
 
 /** Creates an INVALID_ARGUMENT error. `message` must start with the name of the field. */

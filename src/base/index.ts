@@ -27,6 +27,8 @@ export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js'
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
+export * from './secret-file.js';
+export * from './secrets.js';
 export * from './version-error.js';
 export * from './words.js';
 export * from './work.js';

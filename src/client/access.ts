@@ -1,5 +1,13 @@
 import type { Action, Permission, Role } from '../base/index.js';
-import { checkRange, FlotillaError, invalidArgument, knownPermission, LIMITS, namesGroups } from '../base/index.js';
+import {
+  checkRange,
+  credentialProblem,
+  FlotillaError,
+  invalidArgument,
+  knownPermission,
+  LIMITS,
+  namesGroups,
+} from '../base/index.js';
 import { OPERATIONS, requirementOf } from '../operations/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
@@ -133,7 +141,9 @@ export function securityOf(options: AccessOptions): ChannelSecurity {
     throw invalidArgument('token: must be a string or a function that returns one');
   if (ca === undefined && token === undefined && identity === undefined)
     return Reflect.get(options, ROUTED_CHANNEL) ?? NO_SECURITY;
-  const fixed = typeof token === 'string' ? token : undefined;
+  const fixed = typeof token === 'string' ? token.trim() : undefined;
+  const problem = credentialProblem(fixed);
+  if (problem !== undefined) throw invalidArgument(`${options.token === undefined ? 'apiKey' : 'token'}: ${problem}`);
   return channelSecurity({ authorities: ca === undefined ? [] : [ca], apiKey: fixed, identity });
 }
 

@@ -1,4 +1,4 @@
-import { escapeControls } from '../base/index.js';
+import { escapeControls, maskSecrets } from '../base/index.js';
 
 /** Limits the number of distinct warnings, because their text can contain names that the caller chose. */
 const WARNINGS_MAX = 256;
@@ -9,5 +9,5 @@ const emitted = new Set<string>();
 export function warnOnce(message: string, key = message): void {
   if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
   emitted.add(key);
-  process.emitWarning(escapeControls(message), { type: 'FlotillaWarning' });
+  process.emitWarning(escapeControls(maskSecrets(message)), { type: 'FlotillaWarning' });
 }

@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.js';
+import { LIMITS, maskSecrets } from '../base/index.js';
 import { shorten } from '../event/index.js';
 import { operationOfRpc } from '../operations/index.js';
 import type { Logger } from '../raft-group/index.js';
@@ -58,7 +58,7 @@ function subjectOf(request: unknown): Record<string, string | number | boolean> 
   for (const name of SUBJECTS) {
     const value: unknown = Reflect.get(new Object(request), name);
     if (typeof value === 'number') subject[name] = value;
-    else if (typeof value === 'string' && value !== '') subject[name] = shorten(value, SUBJECT_LENGTH);
+    else if (typeof value === 'string' && value !== '') subject[name] = maskSecrets(shorten(value, SUBJECT_LENGTH));
   }
   for (const name of ['pauseWebhooks', 'dryRun'])
     if (Reflect.get(new Object(request), name) === true) subject[name] = true;

@@ -14,6 +14,8 @@ export interface NodeEnvironment {
    * A unique id for the current run of an embedded store, from `open` to `close`. In-process clients end with the run.
    */
   readonly storeRun?: string;
+  /** Reports a warning that the user must see even if the log is off. */
+  readonly warn?: (message: string) => void;
   /** Replaces the network for calls to other nodes. */
   readonly channel?: ChannelSecurity;
   /** The pause between attempts to form the cluster. */

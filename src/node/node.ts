@@ -17,6 +17,7 @@ import type { NodeParts } from './node-parts.js';
 import { mirrorBudgets } from './observers.js';
 import { StatusLog } from './status-log.js';
 import { SupportedVersions } from './supported-versions.js';
+import { UnsecuredStartGuard } from './unsecured-start.js';
 import { VERSION } from './version.js';
 
 /** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
@@ -34,6 +35,7 @@ export class FlotillaNode implements NodeBackend {
   private readonly versions: SupportedVersions;
   private readonly status: StatusLog | undefined;
   private readonly servers: ApiServers;
+  private readonly unsecured: UnsecuredStartGuard;
   private readonly forming = new AbortController();
   private phase: Phase = 'forming';
   private self: Member;
@@ -59,6 +61,7 @@ export class FlotillaNode implements NodeBackend {
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
+    this.unsecured = new UnsecuredStartGuard(parts);
     this.servers = new ApiServers(parts, this, this.status);
     mirrorBudgets(parts.metrics, this.servers.budgets());
   }
@@ -91,6 +94,7 @@ export class FlotillaNode implements NodeBackend {
   /** Binds the ports and starts forming or joining the cluster. */
   async listen(): Promise<void> {
     const { config, logging, directory, environment } = this.parts;
+    await this.unsecured.check();
     const port = environment.bindsPort ? await this.servers.listen() : config.advertise.port;
     if (config.advertise.port === 0)
       this.self = { ...this.self, address: formatAddress({ ...config.advertise, port }) };
@@ -214,6 +218,7 @@ export class FlotillaNode implements NodeBackend {
    */
   private async finishJoining(): Promise<void> {
     if (this.joining !== undefined) await withTimeout(LIMITS.closeMs, this.joining);
+    await this.unsecured.settled;
   }
 
   private end(outcome: { readonly error?: unknown }): void {
@@ -238,7 +243,11 @@ export class FlotillaNode implements NodeBackend {
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
-      this.accounts.follow(member.replication.cluster, () => this.servers.reauthenticate());
+      const { cluster } = member.replication;
+      this.unsecured.checkAccounts(cluster);
+      this.unsecured.mark(cluster);
+      cluster.onChange(() => this.unsecured.mark(cluster));
+      this.accounts.follow(cluster, () => this.servers.reauthenticate());
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
       member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
@@ -252,6 +261,8 @@ export class FlotillaNode implements NodeBackend {
     this.memberReadiness = new MemberReadiness(member);
     await this.memberReadiness.reached(() => this.phase === 'serving');
     if (this.phase !== 'serving') return;
+    // The node has now applied the accounts at the end of its log too.
+    this.unsecured.checkAccounts(member.replication.cluster);
     this.servers.setServing(true);
     this.parts.logging
       .logger('node')

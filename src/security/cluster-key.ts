@@ -4,6 +4,7 @@ import { invalidArgument } from '../base/index.js';
 /** Makes a leaked key recognizable to people and to secret scanners. */
 const PREFIX = 'flotilla-cluster-key-';
 const SECRET_BYTES = 32;
+const KEY_FORM = new RegExp(`^${PREFIX}[\\w-]{43}$`);
 
 const CURVE = 'prime256v1';
 /** The order of the P-256 curve (SEC 2, section 2.4.2). */
@@ -23,6 +24,11 @@ export class ClusterKey {
 
   static generate(): ClusterKey {
     return new ClusterKey(randomBytes(SECRET_BYTES));
+  }
+
+  /** @internal Whether an option's value is a key itself, and not the path of a key file. */
+  static isKey(value: string): boolean {
+    return KEY_FORM.test(value.trim());
   }
 
   /** Parses the text of a key file. Throws INVALID_ARGUMENT, without quoting the text. */

@@ -10,6 +10,7 @@ export {
   nodePathOf,
   openNodeDirectory,
   openPrivateDirectory,
+  securedMarkerPath,
   withNextBoot,
   withStamps,
 } from './directory/index.js';

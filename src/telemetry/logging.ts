@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
 import { styleText } from 'node:util';
 import { type Level, type Logger as PinoLogger, pino, stdSerializers, stdTimeFunctions } from 'pino';
-import { escapeControls, escapeControlsInJson, oneLine } from '../base/index.js';
+import { escapeControls, escapeControlsInJson, maskSecrets, oneLine } from '../base/index.js';
 import type { Logger } from '../raft-group/index.js';
 import { LogSink } from './log-sink.js';
 
@@ -59,6 +59,7 @@ export function createLogging({ levels, destination, actor, onDrop }: LoggingOpt
   const sink = new LogSink(targetOf(destination), onDrop);
   const readable =
     destination.kind === 'descriptor' ? destination.readable : destination.kind === 'stdout' && isatty(1);
+  const format = readable ? readableLine : escapeControlsInJson;
   const root = pino(
     {
       level: 'debug',
@@ -67,7 +68,7 @@ export function createLogging({ levels, destination, actor, onDrop }: LoggingOpt
       formatters: { level: (label) => ({ level: label }) },
       serializers: { error: stdSerializers.errWithCause, cause: stdSerializers.errWithCause },
     },
-    { write: (line: string) => sink.write(readable ? readableLine(line) : escapeControlsInJson(line)) },
+    { write: (line: string) => sink.write(format(maskedLine(line))) },
   );
   const loggers = new Map(LOG_MODULES.map((module) => [module, moduleLogger(root, module, levels)]));
   const own = moduleLogger(root, 'node', levels);
@@ -81,6 +82,13 @@ export function createLogging({ levels, destination, actor, onDrop }: LoggingOpt
     reopen: () => sink.reopen(),
     close: () => sink.close(),
   };
+}
+
+/** Masks each string separately, so that the line stays valid JSON. */
+function maskedLine(line: string): string {
+  if (maskSecrets(line) === line) return line;
+  const mask = (_: string, value: unknown): unknown => (typeof value === 'string' ? maskSecrets(value) : value);
+  return `${JSON.stringify(JSON.parse(line), mask)}\n`;
 }
 
 function targetOf(destination: LogDestination): string | number {

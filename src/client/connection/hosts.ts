@@ -1,4 +1,4 @@
-import { type FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type FlotillaError, hasCredentials, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkText, checkTexts } from '../arguments.js';
 
 /** The port used when a host does not specify one. */
@@ -77,6 +77,9 @@ export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): str
   const refused = (why: string): FlotillaError =>
     invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);
   checkText(text, 'host');
+  // A key is a valid host name, so it would be sent to a name server.
+  if (hasCredentials(text))
+    throw invalidArgument('host: contains a secret; use HOST or HOST:PORT, and pass an API key or token separately');
   const trimmed = text.trim();
   if (trimmed === '') throw refused('it is empty');
   const bracket = trimmed.startsWith('[') ? trimmed.indexOf(']') : -1;

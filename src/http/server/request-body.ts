@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TimeSlicer } from '../../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 import { decodeText, jsonSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
@@ -60,7 +60,9 @@ export class RequestBody {
     try {
       value = JSON.parse(text);
     } catch (error) {
-      throw invalidArgument(`${BODY}: not JSON: ${jsonSyntaxProblem(text, error)}`, { cause: error });
+      // JSON.parse quotes the text around the mistake, which may be a password.
+      const problem = messageOf(error).replace(/, (?:\.{3})?".*/s, '');
+      throw invalidArgument(`${BODY}: not JSON: ${jsonSyntaxProblem(text, problem)}`);
     }
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);

@@ -1,4 +1,5 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
+import { hasCredentials } from '../../base/index.js';
 
 const PORT_MAX = 65535;
 
@@ -15,6 +16,7 @@ export function formatAddress({ host, port }: Address): string {
 
 /** Parses HOST:PORT. Throws an Error if it is invalid. */
 export function parseAddress(text: string): Address {
+  requireNoCredentials(text);
   const colon = text.endsWith(']') ? -1 : text.lastIndexOf(':');
   if (colon < 0)
     throw new Error(
@@ -28,6 +30,7 @@ export function parseAddress(text: string): Address {
 
 /** Parses a host name or IP address. Brackets around IPv6 are optional. Throws an Error if it is invalid. */
 export function parseHost(text: string): string {
+  requireNoCredentials(text);
   const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text;
   if (bare === '') throw new Error('the host is missing');
   if (bare !== text && !isIPv6(bare)) throw new Error(`${JSON.stringify(text)} is not a valid IPv6 address`);
@@ -37,6 +40,10 @@ export function parseHost(text: string): string {
   // An invalid dotted address such as 127.0.0.256 would otherwise be resolved as a host name.
   if (/^[0-9.]+$/.test(bare)) throw new Error(`${JSON.stringify(text)} is not a valid IPv4 address`);
   return bare;
+}
+
+function requireNoCredentials(text: string): void {
+  if (hasCredentials(text)) throw new Error('an address must not contain a user, password or key; remove it');
 }
 
 /** Parses a port from `min` to 65535. Throws an Error if it is invalid. */

@@ -1,7 +1,8 @@
 import type { Document, Pair } from 'yaml';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, MASK, messageOf } from '../../base/index.js';
 import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
 import type { RawSetting, SourceReading } from './server-config.js';
+import { unknownSetting } from './unknown-setting.js';
 import { yaml } from './yaml-library.js';
 
 /** Parses a configuration file. `read` returns the file's text or throws. */
@@ -32,7 +33,8 @@ function settingsOfYaml(path: string, text: string): SourceReading {
     offset === undefined ? path : `${path}, line ${lines.linePos(offset).line}`;
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const problems = [...document.errors, ...document.warnings].map(
-    ({ code, message, pos }) => `${at(pos[0])}: ${code === 'RESOURCE_EXHAUSTION' ? 'is nested too deeply' : message}`,
+    ({ code, message, pos }) =>
+      `${at(pos[0])}: ${code === 'RESOURCE_EXHAUSTION' ? 'is nested too deeply' : withoutSource(message)}`,
   );
   if (problems.length > 0 && text.includes('\u00a0'))
     problems.unshift(`${at(text.indexOf('\u00a0'))}: contains a no-break space, which YAML does not treat as a space`);
@@ -45,17 +47,22 @@ function settingsOfYaml(path: string, text: string): SourceReading {
     const where = at(offset);
     if (!isOptionName(key) || key === 'config') {
       const known = OPTION_NAMES.filter((name) => name !== 'config');
-      problems.push(`${where}: unknown setting ${JSON.stringify(key)}; valid settings: ${known.join(', ')}`);
+      problems.push(`${where}: ${unknownSetting(key, known)}`);
       continue;
     }
     try {
       const value: unknown = document.getIn([key], true);
       settings.set(key, { value: plain(value, document), source: `${key} (${where})` });
     } catch (error) {
-      problems.push(`${where}: ${key}: ${messageOf(error)}`);
+      problems.push(`${where}: ${key}: ${withoutSource(messageOf(error))}`);
     }
   }
   return { settings, problems };
+}
+
+/** The YAML library ends some messages with a colon and the offending text, which may be a secret. */
+function withoutSource(message: string): string {
+  return message.replace(/(?<=\S): .*/s, `: ${MASK}`);
 }
 
 function keyOf({ key }: Pair): { key: string; offset: number | undefined } {

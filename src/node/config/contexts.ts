@@ -1,5 +1,6 @@
 import type { Document } from 'yaml';
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, maskSecrets } from '../../base/index.js';
+import { unknownSetting } from './unknown-setting.js';
 import { yaml } from './yaml-library.js';
 
 /** The long names of the client options that a context can set. */
@@ -21,10 +22,10 @@ export interface Contexts {
 /** Parses the contexts file. Errors never quote its values, which may be secrets. */
 export function parseContexts(text: string): Contexts {
   const byName = new Map<string, Context>();
-  const { [CURRENT]: current, contexts, ...others } = recordIn(documentOf(text).toJS(ALIASES) ?? {}, 'the file');
+  const { [CURRENT]: current, contexts, ...others } = recordIn(contentsOf(documentOf(text)) ?? {}, 'the file');
   requireNone(others, [CURRENT, 'contexts']);
   for (const [name, definition] of Object.entries(recordIn(contexts ?? {}, 'contexts')))
-    byName.set(name, contextIn(definition, `contexts.${name}`));
+    byName.set(name, contextIn(definition, `contexts.${maskSecrets(name)}`));
   if (current === undefined || current === null) return { current: undefined, byName };
   if (typeof current !== 'string' || !byName.has(current))
     throw new Error(`${CURRENT} does not name a defined context`);
@@ -46,7 +47,14 @@ export function withoutContext(text: string, name: string): string {
   return document.toString({ lineWidth: 0 });
 }
 
-const ALIASES = { maxAliasCount: LIMITS.configFileAliases };
+function contentsOf(document: Document): unknown {
+  try {
+    return document.toJS({ maxAliasCount: LIMITS.configFileAliases });
+  } catch {
+    // The library's message quotes the alias.
+    throw new Error('it has an undefined alias or too many aliases; put quotes around a value that starts with "*"');
+  }
+}
 
 function documentOf(text: string): Document {
   const { isMap, LineCounter, parseDocument } = yaml();
@@ -89,5 +97,5 @@ function recordIn(value: unknown, place: string): Record<string, unknown> {
 function requireNone(others: Readonly<Record<string, unknown>>, known: readonly string[], place = 'the file'): void {
   const [other] = Object.keys(others);
   if (other === undefined) return;
-  throw new Error(`${place} has the unknown setting ${JSON.stringify(other)}; valid settings: ${known.join(', ')}`);
+  throw new Error(`${place} has the ${unknownSetting(other, known)}`);
 }

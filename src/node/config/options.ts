@@ -76,7 +76,10 @@ export const SERVER_OPTIONS = {
     summary: 'export per-stream metrics for the oldest N streams; 0 to disable',
     default: '100',
   },
-  insecure: { group: 'Network', summary: 'allow unencrypted, unauthenticated access on a non-loopback address' },
+  insecure: {
+    group: 'Network',
+    summary: 'allow unencrypted, unauthenticated access on a non-loopback address or to a secured directory',
+  },
   'cors-origin': {
     argument: 'ORIGIN',
     repeatable: true,

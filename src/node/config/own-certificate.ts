@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument, messageOf, parseSecretFile } from '../../base/index.js';
 import type { Identity } from '../../rpc/index.js';
 
 /** The certificate presented to clients, from --tls-cert and --tls-key. */
@@ -34,11 +34,12 @@ export class OwnCertificate {
 
   private readWith(option: string, path: string, check: (text: string) => void): string {
     try {
-      const text = this.readFile(path);
-      check(text);
-      return text;
+      return parseSecretFile(path, this.readFile, (text) => {
+        check(text);
+        return text;
+      });
     } catch (cause) {
-      throw invalidArgument(`${option}: ${path}: ${messageOf(cause)}`, { cause });
+      throw invalidArgument(`${option}: ${messageOf(cause)}`, { cause });
     }
   }
 }

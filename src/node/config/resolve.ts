@@ -1,5 +1,13 @@
 import { resolve } from 'node:path';
-import { actorId, defaultSegmentBytes, LIMITS, messageOf } from '../../base/index.js';
+import {
+  actorId,
+  containsSecret,
+  defaultSegmentBytes,
+  LIMITS,
+  maskSecrets,
+  messageOf,
+  parseSecretFile,
+} from '../../base/index.js';
 import { plainSettings } from '../../machine/stream/index.js';
 import { ClusterKey } from '../../security/index.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
@@ -76,11 +84,18 @@ type Values = { readonly [Name in OptionName]: ReturnType<(typeof READERS)[Name]
 
 /** Implements `resolveConfig`. */
 export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
+  const resolution = await resolveUnmasked(input);
+  return 'problems' in resolution ? { problems: resolution.problems.map(maskSecrets) } : resolution;
+}
+
+async function resolveUnmasked(input: ConfigInput): Promise<Resolution> {
   const explicit = explicitSettings(input);
   const path = explicit.get('config')?.value;
   // Imported lazily, because few nodes have a configuration file and the YAML parser uses memory.
   const file =
-    typeof path === 'string' ? (await import('./config-file.js')).settingsOfFile(path, input.readFile) : undefined;
+    typeof path === 'string' && !containsSecret(path)
+      ? (await import('./config-file.js')).settingsOfFile(path, input.readFile)
+      : undefined;
   const settings: Settings = new Map([...(file?.settings ?? []), ...explicit]);
   const problems = [...(file?.problems ?? [])];
   const values = valuesOf(settings, problems);
@@ -88,21 +103,29 @@ export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
   if (problems.length > 0) return { problems };
   const conflicts = conflictsOf(values, settings);
   if (conflicts.length > 0) return { problems: conflicts };
-  const clusterKeys = clusterKeysOf(values['cluster-key'], input, problems);
+  const keySource = sourceOf(settings.get('cluster-key'), 'cluster-key');
+  const clusterKeys = clusterKeysOf(values['cluster-key'], keySource, input, problems);
   if (problems.length > 0) return { problems };
   const ownCertificate = ownCertificateOf(values, input, problems);
   if (problems.length > 0) return { problems };
   const config = configOf(values, input.env);
-  const warnings = [...config.warnings, ...openKeyFiles(values['cluster-key'], input)];
+  const definingFile = explicit.has('cluster-key') ? [] : [String(path)];
+  const keyFiles = values['cluster-key'].flatMap((value) => (ClusterKey.isKey(value) ? definingFile : [value]));
+  const warnings = [...config.warnings, ...openKeyFiles([...new Set(keyFiles)], input)];
   return { config: { ...config, clusterKeys, ownCertificate, warnings } };
 }
 
-function clusterKeysOf(files: readonly string[], { readFile }: ConfigInput, problems: string[]): ClusterKey[] {
-  return files.flatMap((path) => {
+function clusterKeysOf(
+  values: readonly string[],
+  source: string,
+  { readFile }: ConfigInput,
+  problems: string[],
+): ClusterKey[] {
+  return values.flatMap((value) => {
     try {
-      return ClusterKey.parse(readFile(path));
+      return ClusterKey.isKey(value) ? ClusterKey.parse(value) : parseSecretFile(value, readFile, ClusterKey.parse);
     } catch (error) {
-      problems.push(`--cluster-key: ${path}: ${messageOf(error)}`);
+      problems.push(`${source}: ${messageOf(error)}`);
       return [];
     }
   });
@@ -174,12 +197,21 @@ function valuesOf(settings: Settings, problems: string[]): Values {
   for (const name of OPTION_NAMES) {
     const written = settings.get(name);
     try {
+      if (name !== 'cluster-key') requireNoSecret(name, written?.value);
       values[name] = READERS[name](written === undefined ? optionOf(name).default : written.value);
     } catch (error) {
       problems.push(`${sourceOf(written, name)}: ${messageOf(error)}${hintFor(written)}`);
     }
   }
   return values as Values;
+}
+
+/** A secret can be a valid path, host or stream name, and would then appear in directory listings or DNS queries. */
+function requireNoSecret(name: OptionName, value: unknown): void {
+  if (![value].flat().some((each) => typeof each === 'string' && containsSecret(each))) return;
+  const { argument = 'true or false' } = optionOf(name);
+  const expected = argument === 'FILE' ? 'the path of a file, not its contents' : argument;
+  throw new Error(`the value looks like a secret, so it is not shown; specify ${expected}`);
 }
 
 /** Kubernetes sets `<SERVICE>_PORT` to a tcp:// URL for every service, which can collide with our variable. */

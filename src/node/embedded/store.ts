@@ -58,7 +58,8 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await volume.directory.close();
     throw invalidArgument(`${config.dataDirectory} belongs to a cluster with other members; set port`);
   };
-  const embedded = { ...environment, bindsPort, openVolume, storeRun: randomUUID() };
+  const warn = (message: string): void => process.emitWarning(withOptionNames(message), 'FlotillaWarning');
+  const embedded = { ...environment, warn, bindsPort, openVolume, storeRun: randomUUID() };
   const node = await GuestNode.start(config, embedded).catch((cause: unknown) => {
     const { code, message } = toFlotillaError(cause);
     const isBadPath = BAD_PATH_CODES.includes(Reflect.get(new Object(cause), 'code'));

@@ -9,3 +9,4 @@ export * from './node-directory.js';
 export * from './node-files.js';
 export { listQuarantineDirectories, nextQuarantinePath } from './predecessor.js';
 export { openPrivateDirectory } from './private-directory.js';
+export { securedMarkerPath } from './secured-marker.js';

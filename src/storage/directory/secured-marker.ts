@@ -1,0 +1,6 @@
+import { join } from 'node:path';
+
+/** An empty file that exists if the node has run with a cluster key. */
+export function securedMarkerPath(nodePath: string): string {
+  return join(nodePath, 'secured');
+}
