@@ -16,3 +16,4 @@ export * from './query-input.js';
 export * from './schedule.js';
 export * from './tags.js';
 export { excerpt, shorten, utf8Length } from './text.js';
+export * from './version-metadata.js';

@@ -18,8 +18,10 @@ import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { type EventJson, eventsOf, packBody } from '../../src/wire/index.js';
+import { anyMetadata } from '../support/event-attributes.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
+import { fc } from '../support/fast-check.js';
 import { runCli } from '../support/processes/cli.js';
 
 const log = new FakeLog();
@@ -63,6 +65,16 @@ test('export writes the same output as consume --json and leaves no partial file
   assert.equal(nowhere.code, 1);
   assert.ok(!existsSync(`${file}.part`));
   assert.match(nowhere.stderr, /^error: the file can't be written: ENOENT/);
+});
+
+test('the version and any metadata survive import and export', async () => {
+  const all = fc.sample(anyMetadata, 100).map((metadata) => Object.fromEntries(metadata.set('flotilla-version', '2')));
+  await runCli(at('import'), { stdin: all.map((metadata) => line({ namespace: '/a', metadata })).join('') });
+  const exported = (await runCli(at('export'))).stdout.trimEnd().split('\n');
+  assert.deepEqual(
+    exported.map((text) => JSON.parse(text).metadata),
+    all,
+  );
 });
 
 test('import assigns new ids, remaps the ids of earlier parents and preserves the other fields', async () => {

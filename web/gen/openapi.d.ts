@@ -1007,6 +1007,8 @@ export interface operations {
                         data?: unknown;
                         data_base64?: string;
                         flotillatags?: string;
+                        flotillaversion?: unknown;
+                        flotillametadata?: string;
                     } & {
                         [key: string]: unknown;
                     })[];
@@ -1074,6 +1076,8 @@ export interface operations {
                     data?: unknown;
                     data_base64?: string;
                     flotillatags?: string;
+                    flotillaversion?: unknown;
+                    flotillametadata?: string;
                 } & {
                     [key: string]: unknown;
                 };
@@ -1089,6 +1093,8 @@ export interface operations {
                     data?: unknown;
                     data_base64?: string;
                     flotillatags?: string;
+                    flotillaversion?: unknown;
+                    flotillametadata?: string;
                 } & {
                     [key: string]: unknown;
                 })[];

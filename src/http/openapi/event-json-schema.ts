@@ -58,6 +58,8 @@ export const CLOUD_EVENT: Schema = {
     data: { description: 'any JSON value, or a string if datacontenttype is not JSON' },
     data_base64: TEXT,
     flotillatags: { type: 'string', description: 'tags, separated by commas' },
+    flotillaversion: { description: 'the version of the data: a positive integer, as a number or a string' },
+    flotillametadata: { type: 'string', description: 'a JSON object of metadata whose keys cannot be attribute names' },
   },
   additionalProperties: { description: 'an extension: a string, a number or a boolean' },
   required: ['specversion', 'id', 'source', 'type'],

@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
-import { checkTags, excerpt, type NewEvent, parseEventId, type Schedule } from '../../event/index.js';
+import { excerpt, isVersionText, type NewEvent, parseEventId, type Schedule, VERSION_KEY } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
+import { tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';
 import { valueText } from './json-keys.js';
@@ -19,8 +20,11 @@ const HEADER_PREFIX = 'ce-';
 
 const ATTRIBUTE = /^[a-z0-9]+$/;
 const OWN_ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time', 'datacontenttype', 'dataschema'];
-/** Flotilla's extensions: the event's id in its stream, the id of its parent event, and its tags. */
-const EXTENSIONS = ['flotillaid', 'parentid', 'flotillatags'];
+/**
+ * Flotilla's extensions: the event's id in its stream, the id of its parent event, its tags, the version of its data,
+ * and a JSON object of the metadata that no other attribute can hold.
+ */
+const EXTENSIONS = ['flotillaid', 'parentid', 'flotillatags', 'flotillaversion', 'flotillametadata'];
 const RESERVED: ReadonlySet<string> = new Set([...OWN_ATTRIBUTES, ...EXTENSIONS, 'data']);
 const TIME = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
 
@@ -40,7 +44,7 @@ export function newEventFromCloudEvent(text: string, field: string): NewEvent {
   for (const [name, value] of Object.entries(others)) {
     if (value === null) continue;
     attributes.set(name, attributeText(value, name, field));
-    if (typeof value !== 'string' && !RESERVED.has(name)) form.push(`json:${name}`);
+    if (typeof value !== 'string' && (name === 'flotillaversion' || !RESERVED.has(name))) form.push(`json:${name}`);
   }
   const event = (bytes: Uint8Array, member?: Member): NewEvent => {
     const usual = usualMember(attributes.get('datacontenttype'), bytes.length === 0);
@@ -95,9 +99,12 @@ export function isCloudEvent(headers: Headers): boolean {
 /** Throws INVALID_ARGUMENT, which names the header. */
 export function newEventFromHeaders(headers: Headers, data: Uint8Array): NewEvent {
   const attributes = new Map<string, string>();
-  for (const [name, value] of Object.entries(headers))
-    if (name.startsWith(HEADER_PREFIX))
-      attributes.set(name.slice(HEADER_PREFIX.length), decodePercent(unquote(decodeHeader(String(value))), name));
+  for (const [name, value] of Object.entries(headers)) {
+    if (!name.startsWith(HEADER_PREFIX)) continue;
+    const text = unquote(decodeHeader(String(value)));
+    const encoded = name === 'ce-flotillatags' ? withProtectedCommas(text) : text;
+    attributes.set(name.slice(HEADER_PREFIX.length), decodePercent(encoded, name));
+  }
   if (attributes.has('data')) throw invalidArgument('ce-data: in binary mode, send the data as the body');
   if (headers['content-type'] !== undefined) {
     const contentType = decodeHeader(String(headers['content-type']));
@@ -134,6 +141,12 @@ function eventOf(
     if (KEPT.has(name)) metadata.set(HEADER_PREFIX + name, value);
     else if (!RESERVED.has(name)) metadata.set(name, value);
   }
+  const version = attributes.get('flotillaversion');
+  if (version !== undefined) {
+    if (!isVersionText(version)) throw invalidArgument(`${place('flotillaversion')}: must be a positive integer`);
+    metadata.set(VERSION_KEY, version);
+  }
+  addOtherMetadata(metadata, attributes.get('flotillametadata'), place('flotillametadata'));
   const parentId = attributes.get('parentid');
   if (parentId?.includes('.')) form.push('short-parent');
   if (attributes.get('subject') === of('source')) form.push('subject');
@@ -145,17 +158,39 @@ function eventOf(
     parentId: parentId === undefined ? undefined : parseEventId(parentId, place('parentid')),
     metadata,
     data,
-    ...tagsOf(attributes.get('flotillatags'), place('flotillatags')),
+    ...tagsFromAttribute(attributes.get('flotillatags'), place('flotillatags')),
     ...scheduleOf(attributes, place),
   };
 }
 
-/** An attribute cannot be a list, so tags are separated by commas. In a tag, a comma is `%2C` and a `%` is `%25`. */
-function tagsOf(text: string | undefined, field: string): Pick<NewEvent, 'tags'> {
-  if (text === undefined || text === '') return {};
-  const tags = text.split(',').map((tag) => tag.replace(/%2[C5]/gi, decodeURIComponent));
-  checkTags(tags, field);
-  return { tags };
+function addOtherMetadata(metadata: Map<string, string>, json: string | undefined, field: string): void {
+  if (json === undefined) return;
+  for (const [key, value] of parseRecord(json, field)) {
+    if (typeof value !== 'string') throw invalidArgument(`${field}: the value of ${excerpt(key)} must be a string`);
+    if (key === FORM_KEY || (metadata.get(key) ?? value) !== value)
+      throw invalidArgument(`${field}: ${excerpt(key)} is set by other attributes; remove it`);
+    metadata.set(key, value);
+  }
+}
+
+/** The extensions that hold an event's metadata, apart from the keys that stand for standard attributes. */
+function extensionsOf(metadata: Readonly<Record<string, string>>, has: (trait: Trait) => boolean): object {
+  const extensions: [string, unknown][] = [];
+  const others: [string, string][] = [];
+  const add = (name: string, text: string) => extensions.push([name, has(`json:${name}`) ? scalarOf(text) : text]);
+  for (const [key, text] of Object.entries(metadata)) {
+    if (key === FORM_KEY || (key.startsWith(HEADER_PREFIX) && KEPT.has(key.slice(HEADER_PREFIX.length)))) continue;
+    if (key === VERSION_KEY && isVersionText(text)) add('flotillaversion', text);
+    else if (ATTRIBUTE.test(key) && !RESERVED.has(key)) add(key, text);
+    else others.push([key, text]);
+  }
+  if (others.length > 0) add('flotillametadata', headerSafeJson(Object.fromEntries(others)));
+  return Object.fromEntries(extensions);
+}
+
+/** JSON in ASCII and without `%`, because some SDKs copy attributes into headers without encoding them. */
+function headerSafeJson(value: object): string {
+  return JSON.stringify(value).replace(/[^ -~]|%/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** These extensions also stay in the metadata, so that readers get them back as they were written. */
@@ -183,11 +218,8 @@ export function cloudEventToJson(event: EventJson, source: string): string {
   const wasCloudEvent = metadata['ce-id'] !== undefined && metadata['ce-source'] !== undefined;
   const form = new Set(metadata[FORM_KEY]?.split(' '));
   const has = (trait: Trait): boolean => form.has(trait);
-  const extensions = Object.entries(metadata)
-    .filter(([name]) => ATTRIBUTE.test(name) && !RESERVED.has(name))
-    .map(([name, text]) => [name, has(`json:${name}`) ? scalarOf(text) : text]);
   const attributes = {
-    ...Object.fromEntries(extensions),
+    ...extensionsOf(metadata, has),
     specversion: '1.0',
     id: metadata['ce-id'] ?? id,
     source: metadata['ce-source'] ?? source,
@@ -196,7 +228,7 @@ export function cloudEventToJson(event: EventJson, source: string): string {
     time: metadata['ce-time'] ?? (wasCloudEvent ? undefined : timestamp),
     dataschema: metadata['ce-dataschema'],
     flotillaid: id,
-    flotillatags: event.tags?.map((tag) => tag.replace(/[,%]/g, encodeURIComponent)).join(','),
+    flotillatags: event.tags && tagsToAttribute(event.tags),
     parentid: parentId !== undefined && has('short-parent') ? shortId(parentId) : parentId,
     datacontenttype: has('implied-json') && contentType === 'application/json' ? undefined : contentType,
   };
