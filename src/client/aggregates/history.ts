@@ -1,5 +1,6 @@
 import { actorId, counter } from '../../base/index.js';
 import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.js';
+import { withJsonForm } from '../metadata.js';
 import { Event } from '../read/event.js';
 import { copiedEvent } from './copied-event.js';
 import type { Selector } from './scope.js';
@@ -93,7 +94,7 @@ export class ReplayedEvent extends Event {
   }
 
   override get metadata(): ReadonlyMap<string, string> {
-    return new Map(super.metadata);
+    return withJsonForm(new Map(this.source.metadataOf(this.position)));
   }
 
   override get tags(): readonly string[] {

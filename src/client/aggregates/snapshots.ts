@@ -6,6 +6,7 @@ import { checkText } from '../arguments.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
+import { restoreJsonForms } from '../metadata.js';
 import { optionsCheck } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
 import { isObject } from './state-copy.js';
@@ -86,7 +87,10 @@ export class Snapshots<State> {
   decode(bytes: Uint8Array): Counted<State> | undefined {
     try {
       // Copy the bytes, because buffers in the state would otherwise be views of `bytes`.
-      const [count, data] = unpackState(Buffer.from(bytes)) as [unknown, unknown];
+      const packed = Buffer.from(bytes);
+      const [count, data] = unpackState(packed) as [unknown, unknown];
+      // Searching the bytes is much cheaper than walking a state that has no such property.
+      if (packed.includes('metadata')) restoreJsonForms(data);
       if (typeof count !== 'number') throw new Error('it has an unknown format');
       if (this.options.deserialize === undefined) return { state: data as State, count };
       const state = this.options.deserialize(data);

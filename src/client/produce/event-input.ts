@@ -6,9 +6,11 @@ import {
   parseEventId,
   sizeOf,
   textsFrom,
+  VERSION_KEY,
   withTags,
 } from '../../event/index.js';
 import { encodePayload, invalidPayload, scheduleFrom } from '../../wire/index.js';
+import { isMetadata, type Metadata, mapOf } from '../metadata.js';
 import { type KindsOf, optionsCheck } from '../option-check.js';
 
 /** An event to append. */
@@ -55,7 +57,17 @@ const KINDS: KindsOf<EventInput> = {
 };
 
 /** The keys that an event has when it is read, in its plain, typed and JSON forms. */
-const READ_KEYS = ['id', 'timestamp', 'timestampMs', 'counter', 'actor', 'durable', 'template', 'params'];
+const READ_KEYS = [
+  'id',
+  'timestamp',
+  'timestampMs',
+  'counter',
+  'actor',
+  'durable',
+  'template',
+  'params',
+  'dataVersion',
+];
 const INTERNAL_KEYS = ['source', 'position'];
 export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];
 
@@ -100,7 +112,7 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
     parentId: input.parentId === undefined ? parentId : parseEventId(input.parentId, `${field}.parentId`),
     type: input.type || undefined,
     contentType,
-    metadata: metadataOf(input.metadata),
+    metadata: metadataOf(input),
   };
   if (input.tags !== undefined) withTags(event, textsFrom(input.tags, `${field}.tags`));
   checkTypes(event, field);
@@ -151,12 +163,8 @@ function checkInput(input: unknown, field: string): void {
     throw invalidArgument(`${field}.durable: this call stores events; use publish() for non-durable ones`);
   const { parentId, metadata }: { readonly parentId?: unknown; readonly metadata?: unknown } = input;
   if (parentId !== undefined) checkText(parentId, field, 'parentId');
-  if (metadata !== undefined && !(metadata instanceof Map) && !isRecord(metadata))
+  if (metadata !== undefined && !isMetadata(metadata))
     throw invalidArgument(`${field}.metadata: must be an object or a Map`);
-}
-
-function isRecord(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise);
 }
 
 /** Checks the types of the fields that can safely be validated after conversion. */
@@ -192,15 +200,11 @@ function dataOf(data: string | Uint8Array | undefined, field: string): Uint8Arra
   return Buffer.from(data, 'utf8');
 }
 
-function metadataOf(metadata: EventInput['metadata']): ReadonlyMap<string, string> | undefined {
-  if (metadata === undefined) return undefined;
-  const map = metadata instanceof Map ? metadata : mapOf(metadata as Readonly<Record<string, string>>);
-  return map.size === 0 ? undefined : map;
-}
-
-/** Avoids the array per entry that `Object.entries` creates. */
-function mapOf(record: Readonly<Record<string, string>>): Map<string, string> {
-  const map = new Map<string, string>();
-  for (const key of Object.keys(record)) map.set(key, record[key] as string);
-  return map;
+/** The copy of a typed event keeps its version even if its metadata was replaced or emptied. */
+function metadataOf(input: EventInput & { readonly dataVersion?: unknown }): Metadata | undefined {
+  const { metadata, dataVersion } = input;
+  const map = metadata && mapOf(metadata);
+  if (typeof dataVersion === 'number' && dataVersion > 1 && 'template' in input && map?.has(VERSION_KEY) !== true)
+    return new Map(map).set(VERSION_KEY, String(dataVersion));
+  return map?.size === 0 ? undefined : map;
 }

@@ -19,6 +19,7 @@ import {
   openStoredBatch,
   RowReader,
 } from '../../wire/index.js';
+import { withJsonForm } from '../metadata.js';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export interface EventSource {
@@ -112,8 +113,9 @@ export class Event {
     return this.source.contentTypeOf(this.position);
   }
 
+  /** `JSON.stringify` writes it as an object. */
   get metadata(): ReadonlyMap<string, string> {
-    return this.source.metadataOf(this.position) ?? new Map();
+    return withJsonForm(this.source.metadataOf(this.position) ?? new Map());
   }
 
   /** Decodes the data as UTF-8. Invalid bytes become U+FFFD. */

@@ -82,13 +82,14 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
       const reason = this.isStrict ? 'UNKNOWN_DEFINITION' : undefined;
       throw unexpected(event, `namespace: ${this.undefinedMessage(event.namespace)}`, { reason });
     }
-    if (kind.versions.isTooNew(event.metadata)) {
+    const { metadata } = event;
+    if (kind.versions.isTooNew(metadata)) {
       const { current } = kind.versions;
-      const problem = `it has version ${versionOf(event.metadata)}, and this program reads up to ${current}`;
+      const problem = `it has version ${versionOf(metadata)}, and this program reads up to ${current}`;
       throw unexpected(event, problem, { reason: 'UNKNOWN_DEFINITION' });
     }
     try {
-      return kind.decode(event, params);
+      return kind.decode(event, params, metadata);
     } catch (error) {
       throw unexpected(event, messageOf(error), { cause: error });
     }

@@ -1,7 +1,8 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt, type NewEvent } from '../../event/index.js';
-import { decodePayload, invalidPayload } from '../../wire/index.js';
+import { excerpt, type NewEvent, VERSION_KEY } from '../../event/index.js';
+import { decodePayload, encodePayload, invalidPayload } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
+import { isMetadata, type Metadata, mapOf, recordOf } from '../metadata.js';
 import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
@@ -12,9 +13,18 @@ import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
 import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.js';
 import { type StoredData, storedData } from './stored-data.js';
 import { type TagValues, tagOf, tagsOf } from './tag-values.js';
-import { type VersionOptions, Versions } from './versions.js';
+import { type VersionOptions, Versions, versionOf } from './versions.js';
 
 const JSON_TYPE = 'application/json';
+
+/**
+ * The content type of a draft or a typed event whose data is a string. Untyped writers store a string as it is, so
+ * readers must not parse it. The typed client recognizes the parameter and stores JSON, as for any other data.
+ */
+const STRING_TYPE = 'text/plain; flotilla=string';
+
+/** An event to append, which may be the copy of one that was read. */
+type Input = EventInput & { readonly [Key in 'template' | 'timestamp' | 'dataVersion']?: unknown };
 
 /** The schema of a definition. A definition without `data` accepts only undefined. */
 export type SchemaOrNone<Schema> = Schema extends StandardSchema ? Schema : StandardSchema<undefined>;
@@ -122,22 +132,29 @@ export class EventKind {
 
   /** Adds the type, the tags and the version, so that the event is complete even if an untyped client appends it. */
   describe(input: EventInput, field: string): EventInput {
-    return this.described(input, field, () => this.stored(input, field).output);
+    const stamped = this.versions.stamp(input.metadata);
+    // Keys of other types are left for the append to reject.
+    const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
+    const metadata = isConvertible ? recordOf(stamped) : stamped;
+    const draft = this.described(input, metadata, field, () => this.stored(input, field).output);
+    if (typeof input.data !== 'string' || input.contentType !== undefined) return draft;
+    return Object.assign(draft, { contentType: STRING_TYPE });
   }
 
   /** Like {@link describe}, and encodes the data after validating it in the form in which readers will see it. */
-  encode(input: EventInput, field: string): EventInput {
-    const { data, output } = this.stored(input, field);
-    const contentType = data && (input.contentType ?? JSON_TYPE);
+  encode(input: Input, field: string): EventInput {
+    const kept = this.metadataOfOtherVersion(input);
+    const { data, output } = kept === undefined ? this.stored(input, field) : this.storedAsGiven(input, kept, field);
     return Object.assign(
-      this.described(input, field, () => output),
-      { data, contentType },
+      this.described(input, kept ?? this.versions.stamp(input.metadata), field, () => output),
+      { data, contentType: data && storedTypeOf(input) },
+      input.dataVersion !== undefined && { dataVersion: undefined },
     );
   }
 
-  /** Throws if the data is invalid. */
-  decode(event: Event, params: Record<string, string>): TypedEvent {
-    const { id, namespace, type, tags, parentId, timestamp, metadata, deliverAt } = event;
+  /** Throws if the data is invalid. `metadata` is that of the event, which decodes it on every access. */
+  decode(event: Event, params: Record<string, string>, metadata: Metadata): TypedEvent {
+    const { id, namespace, type, tags, parentId, timestamp, deliverAt } = event;
     const data = this.dataOf(event, metadata);
     const typed = {
       id,
@@ -145,12 +162,15 @@ export class EventKind {
       params,
       namespace,
       data,
+      dataVersion: this.versions.current,
       type,
       tags,
       parentId,
       timestamp,
-      metadata,
+      metadata: this.versions.upgradeMetadata(metadata),
     };
+    const contentType = contentTypeOfCopy(data, event.contentType);
+    if (contentType !== undefined) Object.assign(typed, { contentType });
     return deliverAt === undefined ? typed : { deliverAt, ...typed };
   }
 
@@ -171,9 +191,40 @@ export class EventKind {
     return this.versions.upgrade(stored, metadata, this.schema);
   }
 
-  private stored({ data, contentType = JSON_TYPE }: EventInput, field: string): StoredData {
+  /**
+   * Recognizes a draft, or the JSON of a typed event, that another version of this definition created. The version in
+   * any other input is taken to be copied from an unrelated event, and says nothing about the data.
+   */
+  private metadataOfOtherVersion({ template, type, timestamp, dataVersion, metadata }: Input): Metadata | undefined {
+    if (metadata instanceof Map || !isMetadata(metadata)) return undefined;
+    const isDraft = timestamp === undefined && type !== undefined && type === this.type;
+    const isRead = typeof timestamp === 'string' && template === this.template.text;
+    if (!isDraft && !isRead) return undefined;
+    const given = mapOf(metadata);
+    const version = isRead ? dataVersion : given.get(VERSION_KEY);
+    if (version === undefined || Number(version) === this.versions.current) return undefined;
+    return String(version) === String(versionOf(given)) ? given : new Map(given).set(VERSION_KEY, String(version));
+  }
+
+  /** Encodes the data of another version unchanged, after checking that this definition can read it. */
+  private storedAsGiven(input: EventInput, metadata: Metadata, field: string): Omit<StoredData, 'isStable'> {
+    if (this.versions.isTooNew(metadata))
+      throw invalidArgument(
+        `${field}: it has version ${versionOf(metadata)}, and this program knows up to ${this.versions.current}; ` +
+          'append it with the untyped client',
+      );
     try {
-      const stored = storedData(this.schema, data, contentType);
+      const contentType = storedTypeOf(input);
+      const data = input.data === undefined ? undefined : encodePayload(input.data, contentType);
+      return { data, output: this.versions.upgrade(data && decodePayload(data, contentType), metadata, this.schema) };
+    } catch (error) {
+      throw invalidPayload(`${field}.data`, error);
+    }
+  }
+
+  private stored(input: EventInput, field: string): StoredData {
+    try {
+      const stored = storedData(this.schema, input.data, storedTypeOf(input));
       if (!stored.isStable)
         warnOnce(
           `the schema of ${this.template.text} gives a different value on each read; pass generated values in data`,
@@ -184,10 +235,14 @@ export class EventKind {
     }
   }
 
-  private described(input: EventInput, field: string, dataOf: () => unknown): EventInput {
+  private described(
+    input: EventInput,
+    metadata: EventInput['metadata'],
+    field: string,
+    dataOf: () => unknown,
+  ): EventInput {
     const { tags: given } = input;
     const type = input.type ?? this.type;
-    const metadata = this.versions.stamp(input.metadata);
     let tags = given;
     if (this.tags !== undefined) {
       if (given !== undefined) checkTexts(given, `${field}.tags`);
@@ -196,6 +251,20 @@ export class EventKind {
     }
     return Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
   }
+}
+
+function storedTypeOf({ contentType = JSON_TYPE }: EventInput): string {
+  return contentType === STRING_TYPE ? JSON_TYPE : contentType;
+}
+
+/** The content type with which decoded data can be appended again, or undefined if the default will do. */
+function contentTypeOfCopy(data: unknown, stored: string | undefined): string | undefined {
+  if (typeof data === 'string') return STRING_TYPE;
+  if (stored === undefined || stored === JSON_TYPE) return undefined;
+  // A schema or an upcast may have turned text or bytes into a value that their content type cannot encode.
+  const isBytes = data instanceof Uint8Array;
+  if (/msgpack/i.test(stored)) return isBytes ? 'application/octet-stream' : stored;
+  return isBytes && !/^text\/|json/i.test(stored) ? stored : undefined;
 }
 
 function orderKeyOf(orderBy: NonNullable<EventDefinition['orderBy']>, template: string): EventKind['orderKey'] {

@@ -17,6 +17,10 @@ export interface TypedEvent<Template extends string = string, Data = unknown> {
   readonly params: ParametersOf<Template>;
   readonly namespace: NamespaceOf<Template>;
   readonly data: Data;
+  /** The version that `data` has after any upcasts. Always set by the client. */
+  readonly dataVersion?: number;
+  /** Set if `data` is a string or was not stored as JSON, so that either client can append the event again. */
+  readonly contentType?: string;
   readonly type: string | undefined;
   /** Always set by the client. It is optional so that events built in tests can omit it. */
   readonly tags?: readonly string[];
@@ -26,6 +30,7 @@ export interface TypedEvent<Template extends string = string, Data = unknown> {
   readonly timestamp: Date;
   /** The delivery time of a scheduled event. */
   readonly deliverAt?: Date;
+  /** `JSON.stringify` writes it as an object. Its version is that of `data`, which may not be the stored one. */
   readonly metadata: ReadonlyMap<string, string>;
 }
 

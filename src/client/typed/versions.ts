@@ -1,13 +1,8 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
+import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
+import { isMetadata, type Metadata, mapOf, withJsonForm } from '../metadata.js';
 import type { EventInput } from '../produce/event-input.js';
 import { type StandardSchema, validate } from './standard-schema.js';
-
-/**
- * Metadata keys. An event without VERSION_KEY has version 1. An event without COMPATIBLE_KEY can be read only by a
- * definition of its own version or later.
- */
-const VERSION_KEY = 'flotilla-version';
-const COMPATIBLE_KEY = 'flotilla-compatible-since';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
 export type Upcast<Next = unknown> = { upcast(data: unknown): Next }['upcast'];
@@ -26,8 +21,6 @@ export interface VersionOptions<Data = unknown> {
    */
   readonly compatibleSince?: number | undefined;
 }
-
-type Metadata = ReadonlyMap<string, string>;
 
 /** The versions of one event definition. */
 export class Versions {
@@ -55,13 +48,24 @@ export class Versions {
 
   /** Sets the version in the metadata of a new event, replacing any version that was copied from another event. */
   stamp(metadata: EventInput['metadata']): EventInput['metadata'] {
-    if (metadata === undefined) return this.entries.length === 0 ? undefined : new Map(this.entries);
+    if (metadata === undefined) return this.current === 1 ? undefined : this.withCurrent(undefined);
     // Metadata of any other type is passed through for the append to reject.
-    if (!(metadata instanceof Map) && (typeof metadata !== 'object' || !metadata || Symbol.iterator in metadata))
-      return metadata;
-    const given: [string, string][] = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
-    const others = given.filter(([key]) => key !== VERSION_KEY && key !== COMPATIBLE_KEY);
-    return others.length === given.length && this.current === 1 ? metadata : new Map([...others, ...this.entries]);
+    if (!isMetadata(metadata)) return metadata;
+    const given = mapOf(metadata);
+    const isCurrent = this.current === 1 && !given.has(VERSION_KEY) && !given.has(COMPATIBLE_KEY);
+    return isCurrent ? metadata : this.withCurrent(given);
+  }
+
+  /** The metadata that belongs to the result of {@link upgrade}, so that a copy of both is not upcast again. */
+  upgradeMetadata(stored: Metadata): Metadata {
+    return versionOf(stored) === this.current ? stored : this.withCurrent(stored);
+  }
+
+  private withCurrent(given: Metadata | undefined): Metadata {
+    const metadata = new Map<string, string>();
+    for (const [key, value] of given ?? []) if (key !== VERSION_KEY && key !== COMPATIBLE_KEY) metadata.set(key, value);
+    for (const [key, value] of this.entries) metadata.set(key, value);
+    return withJsonForm(metadata);
   }
 
   /** Whether only a newer definition can read the event. */
@@ -94,5 +98,5 @@ export class Versions {
 export function versionOf(metadata: Metadata): number {
   const text = metadata.get(VERSION_KEY);
   if (text === undefined) return 1;
-  return /^[1-9]\d*$/.test(text) ? Number(text) : Number.NaN;
+  return isVersionText(text) ? Number(text) : Number.NaN;
 }

@@ -1,0 +1,73 @@
+/** The forms of an event's metadata that can be read as a Map and also survive JSON. */
+
+export type Metadata = ReadonlyMap<string, string>;
+type MetadataRecord = Readonly<Record<string, string>>;
+
+const TO_JSON: PropertyDescriptor = {
+  value(this: Metadata): MetadataRecord {
+    return Object.fromEntries(this);
+  },
+};
+
+/**
+ * Makes JSON write this Map as an object. Unlike a subclass, the result still equals a built-in Map in a deep
+ * comparison, and can be part of a snapshot.
+ */
+export function withJsonForm(metadata: Metadata): Metadata {
+  return Object.defineProperty(metadata, 'toJSON', TO_JSON);
+}
+
+/** Applies {@link withJsonForm} to each Map in a property named `metadata`, because decoding yields built-in Maps. */
+export function restoreJsonForms(state: unknown): void {
+  // The loop also visits the values that are added while it runs.
+  const values = new Set([state]);
+  for (const value of values) {
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) continue;
+    if ('metadata' in value && value.metadata instanceof Map) withJsonForm(value.metadata);
+    for (const child of value instanceof Map || value instanceof Set ? value.values() : Object.values(value))
+      if (typeof child === 'object') values.add(child);
+  }
+}
+
+const MAP_MEMBERS = (['get', 'has', 'size', 'keys', 'values', 'entries', 'forEach', Symbol.iterator] as const).map(
+  (name): [PropertyKey, PropertyDescriptor] => [
+    name,
+    {
+      configurable: true,
+      get(this: MetadataRecord): unknown {
+        const map = mapOf(this);
+        return name === 'size' ? map.size : map[name].bind(map);
+      },
+      set(this: MetadataRecord, value: unknown): void {
+        Object.defineProperty(this, name, { value, enumerable: true, writable: true });
+      },
+    },
+  ],
+);
+
+/**
+ * The metadata of a draft: a plain object, which survives any series of copies. It has the members of a ReadonlyMap
+ * as hidden properties, because 0.3.0 returned a Map. A key with the name of a member takes its place.
+ */
+export function recordOf(metadata: Metadata): MetadataRecord {
+  const record = Object.fromEntries(metadata);
+  for (const [name, member] of MAP_MEMBERS)
+    if (!Object.hasOwn(record, name)) Object.defineProperty(record, name, member);
+  return record;
+}
+
+/** Whether a value is a Map, or an object whose properties are the metadata. */
+export function isMetadata(value: unknown): value is Metadata | MetadataRecord {
+  if (typeof value !== 'object' || value === null || value instanceof Promise) return false;
+  if (value instanceof Map || !(Symbol.iterator in value)) return true;
+  // Other iterables do not keep their entries in properties.
+  return Object.getOwnPropertyDescriptor(value, Symbol.iterator)?.set !== undefined;
+}
+
+export function mapOf(metadata: Metadata | MetadataRecord): Metadata {
+  if (metadata instanceof Map) return metadata;
+  const map = new Map<string, string>();
+  // Avoids the array per entry that `Object.entries` creates.
+  for (const key of Object.keys(metadata)) map.set(key, (metadata as MetadataRecord)[key] as string);
+  return map;
+}
