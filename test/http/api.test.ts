@@ -179,6 +179,21 @@ describe('HTTP API', () => {
     assert.notDeepEqual(first?.stamp, third?.stamp);
   });
 
+  it('while older nodes may remain, a new UTF-8 idempotency key is stored as they read it', async () => {
+    const keys: unknown[] = [];
+    const url = await serve({
+      storesKeys: true,
+      decodesKeyHeaders: false,
+      findReceipt: async (_, { idempotencyKey }) => (idempotencyKey === 'used-ü' ? RECEIPT : undefined),
+      append: async (_, { idempotencyKey }) => {
+        keys.push(idempotencyKey);
+        return RECEIPT;
+      },
+    });
+    for (const key of ['new-Ã¼', 'used-Ã¼']) await post(url, '{"namespace":"/a"}', { 'idempotency-key': key });
+    assert.deepEqual(keys, ['new-Ã¼', 'used-ü']);
+  });
+
   it('the error for an invalid request names the offending field', async () => {
     const contradiction = new FlotillaError('INVALID_ARGUMENT', 'until_ms: a tail has no end');
     const url = await serve({ append: async () => RECEIPT, readInto: reading([], contradiction) });

@@ -24,6 +24,7 @@ import { json, type Request, type RouteResponse } from '../routes/route.js';
 import { appendEach } from './append-each.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
+import { keyOfHeader } from './key-header.js';
 
 export const CONDITION = {
   type: 'object',
@@ -55,13 +56,14 @@ export async function append(events: EventUseCases, request: Request, query: App
     return appendEach(events, request, request.body.typeAmong(EVENT_TYPES));
   }
   const { stream = '' } = request.names;
-  const stamped = key === undefined ? {} : deduplicationOf(events, key, request, query);
   const { content, isDurable } = contentOf(await eventsIn(request));
   if (!isDurable) {
     if (conditions.length > 0 || key !== undefined)
       throw invalidArgument('durable: append-condition and idempotency-key require durable events');
     return json(200, { nodes: await events.publish(request.caller, { stream, content }) });
   }
+  const stamped =
+    key === undefined ? {} : deduplicationOf(events, await keyOfHeader(events, String(key), request), request, query);
   try {
     return json(201, receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
   } catch (error) {
@@ -142,7 +144,7 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
  */
 function deduplicationOf(
   events: EventUseCases,
-  idempotencyKey: unknown,
+  idempotencyKey: string,
   { caller, sentAfterMs }: Request,
   { firstSentMsAgo = 0 }: AppendQuery,
 ): Pick<NewBatch, 'idempotencyKey' | 'stamp' | 'firstSentAfterMs'> {

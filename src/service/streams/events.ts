@@ -1,4 +1,4 @@
-import { type ActorId, type Caller, FlotillaError, VERSION_5 } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError, VERSION_5, VERSION_6 } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
@@ -107,6 +107,11 @@ export class EventUseCases {
   /** @internal Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
   get storesKeys(): boolean {
     return this.options.admission.storesKeys;
+  }
+
+  /** @internal Whether every member reads an `Idempotency-Key` header as UTF-8. */
+  get decodesKeyHeaders(): boolean {
+    return this.options.view().cluster?.isActive(VERSION_6) === true;
   }
 
   /**
