@@ -2,10 +2,10 @@ import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
 import { isAlias } from './aliases.js';
 import { similarName } from './command-word.js';
+import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './io/environment.js';
 import { FILTER_OPTIONS } from './io/filter-options.js';
-import { flagOnlyOptions } from './io/flag-only.js';
 import { checkRewrittenPaths } from './io/git-bash.js';
-import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
+import { Settings, unreadFlags } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
 
 // The patterns below list the options that a script may override by repeating them. Repeating any other option is
@@ -32,7 +32,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   command.hook('preAction', async () => {
     checkRewrittenPaths(command);
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
-    for (const option of flagOnlyOptions(command)) warnIfIgnored(command, option, name);
+    for (const option of command.options) reportIgnoredVariable(command, option, name);
     if (name === 'group set' || name === 'webhook set') checkNewFilter(new Settings(command));
     await checkVariables(command, allCommands);
   });
@@ -86,10 +86,17 @@ function checkNewFilter(settings: Settings): void {
     settings.reject('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type, --tag and --where');
 }
 
-function warnIfIgnored(command: Command, option: string, name: string): void {
-  const variable = variableName(option);
-  if (process.env[variable] && !new Settings(command).isFlagGiven(option))
-    warn(`${variable} does not apply to "flotilla ${name}"; use --${option}`);
+function reportIgnoredVariable(command: Command, option: Option, name: string): void {
+  const variable = variableName(option.name());
+  if (!process.env[variable] || readsVariable(command, option.name()) || isOnCommandLine(command, option)) return;
+  // These flags would not change the command's result either.
+  if (option.name() === 'version' || (option.name() === 'yes' && isAlias(option))) return;
+  const when = variableUse(command, option.name()) === 'never' ? '' : ' if a flag names a change';
+  const problem = `${variable} does not apply to "flotilla ${name}"${when}; use ${option.long}`;
+  // The variable may be meant for `salvage` or for this command, and a wrong guess would erase the wrong copy.
+  if (name === 'erase' && option.name() === 'backup')
+    new Settings(command).fail(`${problem}, or unset it to erase from the cluster`);
+  warn(problem);
 }
 
 const variablesOf = (command: Command): string[] => [
@@ -112,6 +119,7 @@ async function checkVariables(command: Command, allCommands: () => Promise<Comma
     const isStray = variable.startsWith(ENVIRONMENT_PREFIX)
       ? !(await allCommands()).flatMap(variablesOf).includes(variable)
       : suffixOf(variable) === suffixOf(intended);
-    if (isStray) warn(`${variable} has no effect; did you mean ${intended}?`);
+    const remedy = readsVariable(command, option.name()) ? intended : option.long;
+    if (isStray) warn(`${variable} has no effect; did you mean ${remedy}?`);
   }
 }

@@ -16,7 +16,7 @@ const CLI_INTRODUCTION = `# Command line
 
 Run \`flotilla COMMAND --help\` to see this reference in a terminal. Without a command, \`flotilla\` starts a node.
 
-You can set the options of client commands through environment variables: \`--start-after\` becomes
+You can set most options of client commands through environment variables: \`--start-after\` becomes
 \`FLOTILLA_CLIENT_START_AFTER\`. Flags override the environment, which overrides the [context](../guides/contexts.md).
 Empty variables are ignored. [Input formats](input.md) covers units, times, file encodings and repeated flags.
 

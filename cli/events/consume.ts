@@ -112,9 +112,8 @@ export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = f
   return job;
 }
 
-/** FLOTILLA_CLIENT_START is meant for new consumer groups, so only the flag counts here. */
 function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<ConsumeJob> {
-  const start = settings.isFlagGiven('start') ? settings.parsed('start', parseGroupStart) : undefined;
+  const start = settings.parsed('start', parseGroupStart);
   if (start === undefined) return {};
   if (fromNow || ['start-after', 'start-at', 'since'].some((name) => settings.isGiven(name)))
     settings.reject('start', 'specify only one start position');

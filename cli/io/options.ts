@@ -16,9 +16,10 @@ import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../src/event/index.js';
 import type { Context, ContextOption } from '../../src/node/config/index.js';
 import type { StoppedNodeAddress } from '../../src/offline/index.js';
+import { isAlias } from '../aliases.js';
 import { contextOf } from '../cluster/context-file.js';
 import { endWithNpm } from '../server/stop-requests.js';
-import { flagOnlyOptions } from './flag-only.js';
+import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './environment.js';
 import { EXIT, warn } from './output.js';
 import { readTextFile } from './text-file.js';
 
@@ -35,16 +36,26 @@ export const COMMON_OPTIONS: readonly Option[] = [
   new Option('-v, --verbose', 'print more detail'),
 ].map((option) => option.helpGroup('Connection:'));
 
-export const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
-
 export const ENVIRONMENT_HELP = `
 You can set options through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
 is ${ENVIRONMENT_PREFIX}START_AFTER. Separate repeated values with commas. Flags override
 the environment, and empty variables are ignored.`;
 
-/** Creates a command whose options can also be set in the environment. `help` is printed after the options. */
+/** Creates a command whose options can opt in to the environment. `help` is printed after the options. */
 export function environmentCommand(name: string, description: string, help: string): Command {
-  return new Command(name).description(description).addHelpText('after', `${ENVIRONMENT_HELP}\n\n${help}`);
+  const command = new Command(name).description(description);
+  return command.addHelpText('after', () => `${ENVIRONMENT_HELP}${flagOnlyHelp(command)}\n\n${help}`);
+}
+
+const HELP_COLUMNS = 88;
+
+function flagOnlyHelp(command: Command): string {
+  const flags = command.options
+    .filter((option) => !option.hidden && !option.negate && !isAlias(option) && option.name() !== 'version')
+    .filter((option) => variableUse(command, option.name()) === 'never')
+    .map(({ long }) => long);
+  if (flags.length === 0) return '';
+  return `\n${command.createHelp().boxWrap(`Not read from the environment: ${flags.join(', ')}.`, HELP_COLUMNS)}`;
 }
 
 /** Creates a command that connects to a cluster. */
@@ -103,8 +114,9 @@ const READ = new WeakMap<Command, Set<Option>>();
 /** Returns the flags that were given but never read by the command. */
 export function unreadFlags(command: Command): Option[] {
   const read = READ.get(command);
-  const isGiven = (option: Option): boolean => command.getOptionValueSource(option.attributeName()) === 'cli';
-  return command.options.filter((option) => !option.negate && isGiven(option) && read?.has(option) === false);
+  return command.options.filter(
+    (option) => !option.negate && isOnCommandLine(command, option) && read?.has(option) === false,
+  );
 }
 
 /**
@@ -220,7 +232,7 @@ export class Settings {
   /** An empty variable counts as unset, because that is how Compose files and systemd units omit one. */
   private variable(name: string): string | undefined {
     const value = process.env[variableName(name)];
-    return value && !flagOnlyOptions(this.command).includes(name) ? value : undefined;
+    return value && readsVariable(this.command, name) ? value : undefined;
   }
 
   private flagValue(name: string): unknown {
@@ -255,10 +267,6 @@ export function durationOf(text: string): number {
 /** Like {@link durationOf}, but also accepts zero, with or without a unit. */
 export function durationOrZeroOf(text: string): number {
   return text === '0' || parseQuantity(text, DURATION_UNITS) === 0 ? 0 : durationOf(text);
-}
-
-export function variableName(name: string): string {
-  return ENVIRONMENT_PREFIX + name.replaceAll('-', '_').toUpperCase();
 }
 
 export function streamOf(settings: Settings): string {

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { findSubcommand } from '../../cli/aliases.js';
 import { COMMANDS } from '../../cli/command-line.js';
 import { addFlagChecks } from '../../cli/flag-checks.js';
-import { Settings, variableName } from '../../cli/io/options.js';
+import { Settings } from '../../cli/io/options.js';
 
 /** Parses a command line without running the command. */
 async function parse(context: TestContext, name: string, args: string) {
@@ -33,27 +33,5 @@ test('a harmless repeated flag takes its last value, with a warning', async (con
     const { settings, stderr } = await parse(context, name, `${argument} --${option} 1 --${option} 2`);
     assert.equal(settings.text(option), '2', name);
     assert.match(stderr, /more than once; using the last value/);
-  }
-});
-
-test('an environment variable applies only to the commands that used it in 0.1.0', async (context) => {
-  for (const [name, argument, option, applies] of [
-    ['consume', '', 'json', true],
-    ['consume', '', 'limit', true],
-    ['produce', '', 'json', false],
-    ['produce', '', 'type', false],
-    ['export', '', 'limit', false],
-    ['import', 'file', 'where', false],
-    ['key rotate', 'k', 'json', false],
-    ['key create', 'k', 'group', false],
-    ['group list', '', 'after', false],
-  ] as const) {
-    process.env[variableName(option)] = '1';
-    try {
-      const { settings, stderr } = await parse(context, name, argument);
-      assert.deepEqual([settings.isGiven(option), stderr.includes(`use --${option}`)], [applies, !applies], name);
-    } finally {
-      Reflect.deleteProperty(process.env, variableName(option));
-    }
   }
 });

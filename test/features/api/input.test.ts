@@ -146,3 +146,21 @@ test('an aggregate reports that retention has removed events', async (context) =
   assert.deepEqual([await count(), await count(), warnings.length], [3, 3, 1]);
   assert.match(String(warnings), /retention/);
 });
+
+test('filter variables for consume change neither an erasure nor an import', async () => {
+  for (const name of ['customers', 'imported']) await client.createStream(name);
+  const customers = cluster.client({ stream: 'customers' });
+  for (const namespace of ['/orders/7', '/profiles/7', '/orders/8'])
+    await customers.produce({ namespace, tags: [`customer:${namespace.at(-1)}`] });
+
+  const stdin = (await cli('export --stream customers')).stdout;
+  const imported = await cli('import - --stream imported', { stdin, env: { FLOTILLA_CLIENT_TAG: 'customer:7' } });
+  const env = { FLOTILLA_CLIENT_NAMESPACE: '/orders/**' };
+  const erased = await cli('erase --stream customers --tag customer:7 --yes', { env });
+  const { code } = await runCli(argsOf('erase --stream customers --yes'), { env });
+  const left = (await Readable.from(customers.read()).toArray()).map(({ namespace }: Event) => namespace);
+  const { events } = await cluster.client({ stream: 'imported' }).stream();
+  assert.deepEqual({ events, left, code }, { events: 3, left: ['/orders/8'], code: 2 });
+  assert.match(imported.stderr, /FLOTILLA_CLIENT_TAG does not apply/);
+  assert.match(erased.stderr, /FLOTILLA_CLIENT_NAMESPACE does not apply/);
+});

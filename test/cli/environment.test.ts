@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import type { Command } from 'commander';
+import { findSubcommand } from '../../cli/aliases.js';
+import { COMMANDS } from '../../cli/command-line.js';
+import { addFlagChecks } from '../../cli/flag-checks.js';
+import { OPTED_IN } from '../../cli/io/environment.js';
+import { Settings } from '../../cli/io/options.js';
+
+async function commandNamed(name: string): Promise<Command> {
+  const [family = '', ...verbs] = name.split(' ');
+  let command = await COMMANDS[family]?.();
+  for (const verb of verbs) command = command && findSubcommand(command, verb);
+  assert.ok(command, name);
+  return command;
+}
+
+/** Parses a command line with one option's variable set. Returns whether the option is set, and the warnings. */
+async function withVariable(context: TestContext, name: string, args: string, option: string) {
+  const command = (await commandNamed(name)).option('--added-later <value>').exitOverride();
+  addFlagChecks(command, name, async () => []);
+  const variable = `FLOTILLA_CLIENT_${option.replaceAll('-', '_').toUpperCase()}`;
+  const { mock } = context.mock.method(process.stderr, 'write', () => true);
+  process.env[variable] = '1';
+  try {
+    // A flag that the action does not read would cause another warning.
+    const readAll = (): void => {
+      for (const each of command.options) new Settings(command).isGiven(each.name());
+    };
+    await command.action(readAll).parseAsync(args.split(' ').filter(Boolean), { from: 'user' });
+    const stderr = mock.calls.map((call) => call.arguments[0]).join('');
+    return { isSet: new Settings(command).isGiven(option), stderr, variable };
+  } finally {
+    mock.restore();
+    Reflect.deleteProperty(process.env, variable);
+  }
+}
+
+test('an option that has not opted in ignores its variable, with a warning', async (context) => {
+  for (const [name, args, options] of [
+    ['consume', '', 'added-later start glob'],
+    ['erase', '', 'namespace tag type id'],
+    ['erasures export', '', 'output'],
+    ['import', 'file', 'tag any-of type where'],
+    ['produce', '', 'tag type json'],
+    ['export', '', 'limit'],
+    ['key rotate', 'k', 'json'],
+    ['key create', 'k', 'group'],
+    ['group list', '', 'after'],
+    ['projection list', '', 'limit after'],
+    ['projection rebuild', 'p', 'namespace tag'],
+    ['group set', 'g --max-deliveries 3', 'namespace tag'],
+    ['webhook set', 'w --timeout 3s', 'namespace where'],
+    ['stream set', '--no-dead-letter', 'max-events max-bytes max-age'],
+  ] as const)
+    for (const option of options.split(' ')) {
+      const { isSet, stderr, variable } = await withVariable(context, name, args, option);
+      assert.equal(isSet, false, `${name} --${option}`);
+      assert.match(stderr, new RegExp(`^warning: ${variable} does not apply to "flotilla ${name}".*--${option}\n$`));
+    }
+});
+
+test('released variables apply without a warning, and so does a flag that overrides one', async (context) => {
+  for (const [name, args, options] of [
+    ['consume', '', 'host stream json limit namespace tag'],
+    ['erase', '', 'dry-run yes reason json'],
+    ['erase', '--tag a', 'tag'],
+    ['erase', '--backup a', 'backup'],
+    ['import', 'file', 'namespace dry-run'],
+    ['group parked drop', 'g', 'glob limit dry-run'],
+    ['key create', 'k', 'namespace on'],
+    ['stream create', 's --replicas 1', 'max-events'],
+    ['stream set', '--json -p 1', 'max-events'],
+    ['group set', 'g', 'namespace'],
+  ] as const)
+    for (const option of options.split(' ')) {
+      const { isSet, stderr } = await withVariable(context, name, args, option);
+      assert.deepEqual([isSet, stderr], [true, ''], `${name} --${option}`);
+    }
+});
+
+test('erase does not guess whether a variable selects a backup instead of the cluster', async (context) => {
+  const expected = { exitCode: 2, message: /FLOTILLA_CLIENT_BACKUP.*use --backup, or unset/ };
+  await assert.rejects(withVariable(context, 'erase', '--tag a --yes', 'backup'), expected);
+});
+
+test('every option that opts in exists', async () => {
+  for (const [name, options] of Object.entries(OPTED_IN)) {
+    const existing = (await commandNamed(name)).options.map((option) => option.name());
+    for (const option of options.split(/\s+/)) assert.ok(existing.includes(option), `${name} --${option}`);
+  }
+});
