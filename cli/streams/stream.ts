@@ -24,9 +24,10 @@ import { checkProducerName, checkStreamName, compileGlob, DEFAULT_STREAM } from 
 import { jsonSyntaxProblem, repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { confirm } from '../io/confirm.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
+import { confirmRetention, previewRetention, previewText } from './retention-preview.js';
 
 /** `flotilla stream …`: manages streams, their retention and their schemas. */
 export function streamCommand(): Command {
@@ -171,12 +172,14 @@ const RETENTION_OPTIONS = ['max-events', 'max-bytes', 'max-age'] as const;
 const CHANGES = [...RETENTION_OPTIONS, 'writer', 'schema', 'dead-letter'] as const;
 
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
-replicas. Disk space is freed in the background.
+replicas. Disk space is freed in the background. On a terminal, the command asks for
+confirmation if a new limit would delete events.
 
 With --schema GLOB=FILE, new events that match GLOB must contain JSON that satisfies
 the JSON Schema in FILE. Existing events are not checked.
 
 Examples:
+  $ flotilla stream set --max-age 7d --dry-run
   $ flotilla stream set --max-age 7d
   $ flotilla stream set --max-events 1000000 --max-bytes none
   $ flotilla stream set --schema '/orders/**=order.schema.json'
@@ -186,7 +189,9 @@ function setCommand(): Command {
   const about = "change a stream's retention, schemas or writer";
   const command = addSettings(clientCommand('set', about, SET_HELP))
     .argument('[name]', 'stream name (default: --stream)')
-    .option('--json', 'print the stream as JSON');
+    .option('--dry-run', 'only show which events the new limits would delete')
+    .option('-y, --yes', 'skip the confirmation prompt')
+    .option('--json', 'print the result as JSON');
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
     if (!CHANGES.some((change) => settings.isGiven(change)))
@@ -195,9 +200,20 @@ function setCommand(): Command {
       ...settingsOf(settings),
       schemas: schemasOf(settings),
     };
+    const target = streamNamed(settings, name, true);
+    const stream = name ?? streamOf(settings);
+    // The question goes to stderr. A script that captures it would wait for an answer that nobody knows to give.
+    const asks = !settings.flag('yes') && process.stdin.isTTY && process.stderr.isTTY;
+    if (settings.flag('dry-run')) {
+      const preview = await withReader(settings, (client) => previewRetention(client, changes), target);
+      return await printResult(
+        settings.flag('json') ? { ...preview, dryRun: true } : `${previewText(stream, preview)}\n`,
+      );
+    }
+    if (asks) await withReader(settings, (client) => confirmRetention(client, stream, changes), target);
     const change = (client: FlotillaClient): Promise<StreamInfo> =>
       withProgress('changing the stream', () => client.setStream(changes));
-    await print(settings, await withClient(settings, change, streamNamed(settings, name, true)));
+    await print(settings, await withClient(settings, change, target));
   });
 }
 

@@ -47,6 +47,25 @@ export interface StreamChanges {
   readonly writer?: string | null | undefined;
 }
 
+/** The options of `setStream`. */
+export interface SetStreamOptions extends CallOptions {
+  /** Changes nothing, and returns a {@link RetentionPreview}. Needs cluster version 6. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** The effect that a change of retention limits would have on the stream's current events. */
+export interface RetentionPreview {
+  /** The number of events that the changed limits would delete. */
+  readonly deletedEvents: number;
+  /** Null if no event would be deleted. */
+  readonly firstDeletedId: string | null;
+  readonly lastDeletedId: string | null;
+  /** How many of the deleted events stay until a pending scheduled event is due or cancelled. */
+  readonly deferredEvents: number;
+  /** The number of events that would remain afterwards. */
+  readonly retainedEvents: number;
+}
+
 /** A stream's state according to the responding node. */
 export interface StreamInfo {
   readonly name: string;
@@ -125,6 +144,21 @@ export async function createStream(
   return stream;
 }
 
+const checkSetOptions = optionsCheck<SetStreamOptions>({ dryRun: 'boolean', signal: 'signal' });
+
+export async function setStream(
+  context: ClientContext,
+  changes: StreamChanges,
+  options: SetStreamOptions,
+): Promise<StreamInfo | RetentionPreview> {
+  checkChanges(changes, 'changes');
+  const request = { stream: context.stream, settings: settingsToProto(changes) };
+  const call = { signal: signalOf(options, checkSetOptions) };
+  if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
+  const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
+  return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
+}
+
 export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {
   return listPage(options, async (page, asking) => {
     const { streams } = await callWithRetry(context, STREAM, 'listStreams', page, asking);
@@ -173,12 +207,6 @@ const NO_LIMIT = -1;
 
 function limitFrom(value = NO_LIMIT): number | null {
   return value === NO_LIMIT ? null : value;
-}
-
-/** Throws INVALID_ARGUMENT if a setting is invalid. */
-export function streamChangesToProto(changes: StreamChanges): proto.StreamSettings {
-  checkChanges(changes, 'changes');
-  return settingsToProto(changes);
 }
 
 function settingsToProto(changes: StreamChanges): proto.StreamSettings {

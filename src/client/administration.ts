@@ -5,10 +5,12 @@ import {
   deleteStream,
   listStreams,
   type NewStreamOptions,
+  type RetentionPreview,
+  type SetStreamOptions,
   type StreamChanges,
   type StreamInfo,
   type StreamSummary,
-  streamChangesToProto,
+  setStream,
   streamInfoFrom,
 } from './admin.js';
 import { callWithRetry } from './connection/call-with-retry.js';
@@ -128,16 +130,28 @@ export abstract class Administration {
   }
 
   /**
+   * Returns the events that a change of retention limits would delete, and changes nothing. Rejects with UPGRADE_NEEDED
+   * until cluster version 6 is active.
+   * @example
+   * const { deletedEvents } = await client.setStream({ maxEvents: 1000 }, { dryRun: true });
+   */
+  setStream(changes: StreamChanges, options: SetStreamOptions & { readonly dryRun: true }): Promise<RetentionPreview>;
+  /**
    * Changes the stream's settings and returns its state once a majority has the change. Omitted settings are unchanged,
    * and `null` removes a limit. Rejects with OUTCOME_UNKNOWN if the change cannot be confirmed.
    * @example
    * await client.setStream({ maxEvents: 1_000_000, maxBytes: null });
    */
-  async setStream(changes: StreamChanges, options: CallOptions = {}): Promise<StreamInfo> {
-    const request = { stream: this.context.stream, settings: streamChangesToProto(changes) };
-    return streamInfoFrom(
-      await callWithRetry(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }),
-    );
+  setStream(
+    changes: StreamChanges,
+    options?: CallOptions & { readonly dryRun?: false | undefined },
+  ): Promise<StreamInfo>;
+  /** Changes the stream's settings, or only previews the change if `dryRun` is true. */
+  setStream(changes: StreamChanges, options: SetStreamOptions): Promise<StreamInfo | RetentionPreview>;
+  /** Changes the stream's settings. `ReturnType` and `Parameters` use this last signature. */
+  setStream(changes: StreamChanges, options?: CallOptions): Promise<StreamInfo>;
+  setStream(changes: StreamChanges, options: SetStreamOptions = {}): Promise<StreamInfo | RetentionPreview> {
+    return setStream(this.context, changes, options);
   }
 
   /** Reads the raw committed log, as used for backups. Fails like `read`. */

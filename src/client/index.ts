@@ -27,6 +27,8 @@ export type {
   EventSchema,
   NewStreamOptions,
   Replica,
+  RetentionPreview,
+  SetStreamOptions,
   StreamChanges,
   StreamInfo,
   StreamSettings,

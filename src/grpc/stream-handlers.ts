@@ -36,11 +36,10 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
       return {};
     },
     getStream: async (request, { caller }) => ({ stream: infoToProto(await streams.show(caller, request)) }),
-    setStream: async ({ stream, settings }, { caller }) => {
-      if (settings === undefined) throw invalidArgument('settings: specify a setting to change');
-      const [changes, validation] = [changesFromProto(settings), validationFromProto(settings)];
-      return { stream: infoToProto(await streams.change(caller, { stream, changes, validation })) };
-    },
+    setStream: async (request, { caller }) => ({
+      stream: infoToProto(await streams.change(caller, streamChangeOf(request))),
+    }),
+    previewRetention: async (request, { caller }) => await streams.previewRetention(caller, streamChangeOf(request)),
   };
 }
 
@@ -96,6 +95,11 @@ export function backupHandlers(
       await stream.send({ incarnation });
     },
   };
+}
+
+function streamChangeOf({ stream, settings }: proto.SetStreamRequest): Parameters<StreamUseCases['change']>[1] {
+  if (settings === undefined) throw invalidArgument('settings: specify a setting to change');
+  return { stream, changes: changesFromProto(settings), validation: validationFromProto(settings) };
 }
 
 /** A value of 0 leaves the setting unchanged. */

@@ -1,4 +1,4 @@
-import { namesGroups, type Permission, VERSION_4, VERSION_5 } from '../base/index.js';
+import { namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6 } from '../base/index.js';
 import { hasTags, needsVersion5, type QueryTerms } from '../event/index.js';
 import type { Operation, Requirement } from './operation.js';
 
@@ -694,6 +694,16 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     effect: 'write',
     audit: true,
+  },
+  /** Not a field of `setStream`, because an older node would ignore the field and make the change. */
+  previewRetention: {
+    rpc: 'StreamService/PreviewRetention',
+    relayName: 'streams.previewRetention',
+    permission: 'manage',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [{ version: VERSION_6, feature: 'a dry run of a retention change' }],
   },
   deleteStream: {
     rpc: 'StreamService/DeleteStream',

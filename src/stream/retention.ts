@@ -1,5 +1,12 @@
 import { counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { type LogBegin, type StreamMachine, type StreamSettings, settingsCommand } from '../machine/stream/index.js';
+import {
+  changedSettings,
+  type LogBegin,
+  type SettingsChanges,
+  type StreamMachine,
+  type StreamSettings,
+  settingsCommand,
+} from '../machine/stream/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, type StreamOptions } from './stream-group.js';
@@ -13,7 +20,18 @@ interface Applied {
 interface Removal {
   /** Lowers the first retained counter, so that no pending scheduled event is removed. */
   firstToKeep(wanted: number): Promise<number>;
+  /** The counter at which {@link firstToKeep} would stop, if any. It does not report that retention is held. */
+  oldestPendingBelow(wanted: number): Promise<number | undefined>;
   removeBefore(begin: LogBegin): Promise<void>;
+}
+
+/** The events that a change of limits would delete, starting at `firstCounter`. */
+interface PlannedRemoval {
+  readonly firstCounter: number;
+  readonly deletedEvents: number;
+  /** How many of the deleted events a pending scheduled event holds back for now. */
+  readonly deferredEvents: number;
+  readonly retainedEvents: number;
 }
 
 /**
@@ -52,6 +70,29 @@ export class Retention {
 
   stop(): void {
     this.deadline.cancel();
+  }
+
+  /**
+   * Computes the effect of a change on the leader. Limits that keep their value are left out, because a busy stream
+   * always exceeds them slightly between two checks.
+   */
+  async preview(changes: SettingsChanges): Promise<PlannedRemoval> {
+    const { group, clock } = this.options;
+    const { appliedIndex, nextCounter, settings } = this.state;
+    const { firstCounter } = firstOf(group);
+    const current = new Map(Object.entries(settings ?? {}));
+    const limits = Object.entries(changedSettings(settings, changes));
+    const changed = Object.fromEntries(limits.filter(([name, limit]) => limit !== current.get(name)));
+    // An unconfirmed clock only postpones expiry, so those events count too.
+    const nowMs = group.time.now()?.latestMs ?? clock.utcMs();
+    const wanted = await this.firstToKeep(changed, { index: appliedIndex, nextCounter }, () => nowMs);
+    const firstKept = Math.max(firstCounter, wanted);
+    return {
+      firstCounter,
+      deletedEvents: firstKept - firstCounter,
+      deferredEvents: firstKept - ((await this.removal.oldestPendingBelow(firstKept)) ?? firstKept),
+      retainedEvents: nextCounter - firstKept,
+    };
   }
 
   private get state(): StreamMachine {
@@ -105,7 +146,7 @@ export class Retention {
       return;
     }
     const applied = { index: appliedIndex, nextCounter };
-    const wanted = await this.firstToKeep(settings, applied);
+    const wanted = await this.firstToKeep(settings, applied, (maxAgeMs) => group.time.reachedMs(maxAgeMs));
     const firstCounter = await this.removal.firstToKeep(wanted);
     if (firstCounter > firstOf(group).firstCounter) {
       const index = firstCounter >= applied.nextCounter ? applied.index : await this.indexBefore(firstCounter);
@@ -117,7 +158,11 @@ export class Retention {
     if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
   }
 
-  private async firstToKeep({ maxEvents, maxBytes, maxAgeMs }: StreamSettings, applied: Applied): Promise<number> {
+  private async firstToKeep(
+    { maxEvents, maxBytes, maxAgeMs }: StreamSettings,
+    applied: Applied,
+    reachedMs: (maxAgeMs: number) => number | undefined,
+  ): Promise<number> {
     const { stored } = this.options;
     let first = 1;
     if (maxEvents !== undefined) first = applied.nextCounter - maxEvents;
@@ -125,7 +170,8 @@ export class Retention {
       const index = await stored.indexOfBytes(maxBytes);
       if (index !== undefined) first = Math.max(first, await this.counterAt(index, applied));
     }
-    if (maxAgeMs !== undefined) first = Math.max(first, await this.firstByAge(maxAgeMs, applied.index));
+    if (maxAgeMs !== undefined)
+      first = Math.max(first, await this.firstByAge(maxAgeMs, reachedMs(maxAgeMs), applied.index));
     return Math.min(first, applied.nextCounter);
   }
 
@@ -133,9 +179,8 @@ export class Retention {
    * Returns the counter after the last record that has certainly expired. Records are in append order, so all earlier
    * records have expired too.
    */
-  private async firstByAge(maxAgeMs: number, appliedIndex: LogIndex): Promise<number> {
+  private async firstByAge(maxAgeMs: number, reachedMs: number | undefined, appliedIndex: LogIndex): Promise<number> {
     const { group } = this.options;
-    const reachedMs = group.time.reachedMs(maxAgeMs);
     if (reachedMs === undefined) return 1;
     const keptMs = reachedMs - maxAgeMs;
     const kept = await group.indexOfTime(this.state.timeBound(keptMs));

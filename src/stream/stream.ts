@@ -109,6 +109,8 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly hidden: HiddenEvents;
   readonly erasures: Eraser;
+  /** @internal */
+  readonly retention: Pick<Retention, 'preview'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly startedMs: number;
@@ -162,11 +164,13 @@ export class Stream {
     this.schedule = scheduler;
     const retention = new Retention(options, {
       firstToKeep: (wanted) => scheduler.firstToKeep(wanted),
+      oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
       removeBefore: async (begin) => {
         await this.projectionMonitor.noteIdle(begin.firstCounter);
         await consumers.removing(begin.firstCounter, () => group.execute(logBeginCommand(group.self, begin)));
       },
     });
+    this.retention = retention;
     const parts = { group, index, events: this.events, turns, scheduler, consumers };
     this.erasures = new Eraser({ observer: streamObserver?.erasure, ...parts });
     const purger = new Purger(options, hidden, index);
@@ -363,11 +367,14 @@ export class Stream {
    */
   async changeSettings(changes: SettingsChanges, validation?: ValidationChanges): Promise<void> {
     checkSettingsChanges(changes);
-    if (validation !== undefined) {
-      checkValidationChanges(validation, 'schemas');
-      await this.checks.checkSchemas(validation, 'schemas');
-    }
+    if (validation !== undefined) await this.checkValidation(validation);
     await this.group.execute(settingsCommand(this.group.self, { changes, validation, onlyFirst: false }));
+  }
+
+  /** @internal */
+  async checkValidation(validation: ValidationChanges): Promise<void> {
+    checkValidationChanges(validation, 'schemas');
+    await this.checks.checkSchemas(validation, 'schemas');
   }
 
   /**

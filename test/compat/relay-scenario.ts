@@ -328,6 +328,8 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   const schemas = [{ glob: '/s/**', schema: '{"type":"object"}' }];
   const validation = { schemas, violationPolicy: 1, writer: { producer: 'till' } };
   await node.call('setStream', { settings: node.message('StreamSettings', { maxEvents: 999, ...validation }) });
+  if (service.streams.previewRetention !== undefined)
+    await node.call('previewRetention', { settings: node.message('StreamSettings', { maxEvents: 1, ...validation }) });
   await node.call('getStream');
   for (const each of nodes.all) await each.call('getStream', { stream: '' });
 

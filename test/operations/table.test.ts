@@ -28,7 +28,7 @@ const PERMISSIONS = {
   'consume, scoped, named group': 'consume createGroup pull settle',
   manage: `awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream
     deleteWebhook discardSnapshots findAccountWebhooks getWebhook listWebhookAttempts listWebhooks pauseWebhook
-    resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
+    previewRetention resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
   'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection setProjectionFilter skipProjectionEvent',
   erase: 'erase exportErasures getPurgeProgress getReplicaPurge listErasures',
   'manage, scoped, named group':

@@ -133,3 +133,18 @@ test('a restarted node recovers the settings and the start of the stream', async
   assert.deepEqual(cluster.stream(3).state.settings, { maxEvents: 4 });
   assert.deepEqual(firsts(cluster), [7, 7, 7]);
 });
+
+test('a preview counts old events while a single node does not trust its clock yet', async () => {
+  const cluster = new TestCluster({ founders: [1] });
+  await cluster.elect(1);
+  await produce(cluster, 3);
+  await cluster.advance(50_000);
+  cluster.crash(1);
+  cluster.start(1);
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  assert.equal(stream.group.time.reachedMs(30_000), undefined);
+  const preview = stream.retention.preview({ maxAgeMs: 30_000 });
+  await cluster.settle();
+  assert.equal((await preview).deletedEvents, 3);
+});

@@ -80,6 +80,22 @@ export interface paths {
         patch: operations["setStream"];
         trace?: never;
     };
+    "/v1/streams/{stream}/retention/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["previewRetention"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/streams/{stream}/namespaces": {
         parameters: {
             query?: never;
@@ -1458,6 +1474,54 @@ export interface operations {
                             bytes: number;
                             maxBytes: number | null;
                         };
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    previewRetention: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    maxEvents?: number | null;
+                    maxBytes?: number | null;
+                    maxAgeMs?: number | null;
+                    deadLetters?: boolean;
+                    writer?: string | null;
+                    schemas?: {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            413: components["responses"]["TooLarge"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        deletedEvents: number;
+                        firstDeletedId: string | null;
+                        lastDeletedId: string | null;
+                        deferredEvents: number;
+                        retainedEvents: number;
                     };
                 };
             };

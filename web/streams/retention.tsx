@@ -1,11 +1,17 @@
 import type { VNode } from 'preact';
-import { api } from '../api/client.js';
+import { useState } from 'preact/hooks';
+import { api, dataOf } from '../api/client.js';
+import { toApiError } from '../api/error.js';
 import type { Stream } from '../api/types.js';
-import { FormButton } from '../ui/dialog.js';
+import { refresh } from '../state/query.js';
+import { Button } from '../ui/button.js';
+import { Dialog } from '../ui/dialog.js';
+import { Banner, notify } from '../ui/feedback.js';
 import { NumberField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, TIME_UNITS } from '../ui/format.js';
+import { Form, type Values } from '../ui/form.js';
+import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
+import { Confirmation } from './confirmation.js';
 
 type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'>;
 
@@ -67,19 +73,17 @@ export function RetentionCard({
   info: Stream;
   mayManage: boolean;
 }): VNode {
-  const save = async (values: Values): Promise<string> => {
-    await api.PATCH('/v1/streams/{stream}', { params: { path: { stream } }, body: retentionOf(values) });
-    return 'Saved the retention limits';
-  };
+  const [isEditing, setEditing] = useState(false);
   const { maxAgeMs, maxBytes, maxEvents } = settings;
   return (
     <Card
       title="Retention"
       actions={
         mayManage && (
-          <FormButton label="Edit retention" submit="Save" run={save}>
-            <RetentionFields current={settings} />
-          </FormButton>
+          <>
+            <Button label="Edit retention" onClick={() => setEditing(true)} />
+            {isEditing && <RetentionDialog stream={stream} current={settings} onClose={() => setEditing(false)} />}
+          </>
         )
       }
     >
@@ -91,5 +95,73 @@ export function RetentionCard({
         }}
       />
     </Card>
+  );
+}
+
+/** Describes the events that new limits would delete. Undefined if there are none. */
+async function deletionWarning(stream: string, body: Retention): Promise<string | undefined> {
+  if (Object.values(body).every((limit) => limit === null)) return undefined;
+  try {
+    const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents } = await dataOf(
+      api.POST('/v1/streams/{stream}/retention/preview', { params: { path: { stream } }, body }),
+    );
+    if (lastDeletedId === null) return undefined;
+    const deferred =
+      deferredEvents === 0 ? '' : ` A pending scheduled event delays the deletion of ${formatCount(deferredEvents)}.`;
+    return (
+      `This permanently deletes ${plural(deletedEvents, 'event')} from stream ${stream}, ` +
+      `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred}`
+    );
+  } catch (error) {
+    if (toApiError(error).code !== 'UPGRADE_NEEDED') throw error;
+    return `This may permanently delete events from stream ${stream}. The cluster cannot count them until it is upgraded.`;
+  }
+}
+
+function RetentionDialog({
+  stream,
+  current,
+  onClose,
+}: {
+  stream: string;
+  current: Retention;
+  onClose: () => void;
+}): VNode {
+  const [pending, setPending] = useState<{ readonly limits: Retention; readonly warning: string }>();
+  const [typed, setTyped] = useState('');
+  const save = async (body: Retention): Promise<void> => {
+    await api.PATCH('/v1/streams/{stream}', { params: { path: { stream } }, body }).finally(refresh);
+    notify('Saved the retention limits');
+    onClose();
+  };
+  const review = async (values: Values): Promise<void> => {
+    const limits = retentionOf(values);
+    const warning = await deletionWarning(stream, limits);
+    if (warning === undefined) await save(limits);
+    else setPending({ limits, warning });
+  };
+  const cancel = <Button label="Cancel" onClick={onClose} />;
+  return pending === undefined ? (
+    <Dialog key="edit" title="Edit retention" onClose={onClose}>
+      <Form submit="Save" onSubmit={review} footer={cancel}>
+        <RetentionFields current={current} />
+      </Form>
+    </Dialog>
+  ) : (
+    <Dialog key="confirm" title="Delete events?" onClose={onClose}>
+      <Form
+        submit="Save and delete"
+        isDangerous
+        canSubmit={typed === stream}
+        onSubmit={() => save(pending.limits)}
+        footer={cancel}
+      >
+        <Banner tone="warning">{pending.warning}</Banner>
+        <Facts
+          facts={{ 'Current limits': describeRetention(current), 'New limits': describeRetention(pending.limits) }}
+        />
+        <Confirmation onType={setTyped} />
+      </Form>
+    </Dialog>
   );
 }

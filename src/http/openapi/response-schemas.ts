@@ -117,6 +117,14 @@ export const STREAM = object(
   { snapshots: object({ bytes: count('size of the aggregate snapshots in the log'), maxBytes: LIMIT }) },
 );
 
+export const RETENTION_PREVIEW = object({
+  deletedEvents: count('events that the changed limits would delete'),
+  firstDeletedId: TEXT_OR_NONE,
+  lastDeletedId: TEXT_OR_NONE,
+  deferredEvents: count('how many of them stay until a pending scheduled event is due or cancelled'),
+  retainedEvents: count('events that would remain afterwards'),
+});
+
 export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
 
 export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('log index at creation') });

@@ -103,8 +103,28 @@ export function streamRoutes({ streams }: Service): Route[] {
         return json(200, {});
       },
     ),
+    retentionPreviewRoute(streams),
     namespacesRoute(streams),
   ];
+}
+
+function retentionPreviewRoute(streams: Service['streams']): Route {
+  return apiRoute(
+    'POST',
+    '/v1/streams/{stream}/retention/preview',
+    {
+      call: 'StreamService/PreviewRetention',
+      summary: 'Dry run of a stream update: count the events that it would delete',
+      answer: answers.RETENTION_PREVIEW,
+      body: { [JSON_TYPE]: CHANGES },
+    },
+    async ({ caller, names, body, signal }) => {
+      const changes = changesOf(await body.json(CHANGES));
+      const preview = await streams.previewRetention(caller, { ...named(names), ...changes }, signal);
+      const { firstDeletedId, lastDeletedId } = preview;
+      return json(200, { ...preview, firstDeletedId: firstDeletedId || null, lastDeletedId: lastDeletedId || null });
+    },
+  );
 }
 
 function namespacesRoute(streams: Service['streams']): Route {

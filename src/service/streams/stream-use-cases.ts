@@ -1,5 +1,5 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
-import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, narrowed } from '../../event/index.js';
+import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,
@@ -72,6 +72,8 @@ export class StreamUseCases {
   readonly namespaces: IteratedCall<NamespacesRequest, readonly NamespaceSummary[]>;
   /** Changes settings. Resolves with the leader's view of the stream once this node has applied the change. */
   readonly change: Call<StreamChange, StreamInfo>;
+  /** @internal A dry run of {@link change}. */
+  readonly previewRetention: Call<StreamChange, proto.PreviewRetentionResponse>;
   private readonly replicasByLeader: Call<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
   private readonly reading: ReadResources;
@@ -96,6 +98,9 @@ export class StreamUseCases {
       await stream.changeSettings(changes, validation);
       return await infoOf(catalogue, stream);
     });
+    this.previewRetention = dispatcher.register(OPERATIONS.previewRetention, ({ stream }, change) =>
+      previewOf(stream, change),
+    );
   }
 
   /**
@@ -182,6 +187,25 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       replicas: replicasOf(stream),
       snapshots: stream.aggregateSnapshots.usage,
     };
+  });
+}
+
+async function previewOf(
+  stream: Stream,
+  { changes, validation }: StreamChange,
+): Promise<proto.PreviewRetentionResponse> {
+  checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+  if (validation !== undefined) await stream.checkValidation(validation);
+  return await retryIfOvertaken(stream.group, async () => {
+    const { firstCounter, deletedEvents, deferredEvents, retainedEvents } = await stream.retention.preview(changes);
+    const idOf = async (sought: number): Promise<string> => {
+      if (deletedEvents === 0) return '';
+      const found = await stream.events.locate(counter(sought));
+      if (found !== undefined) return formatEventId(found.id);
+      throw new FlotillaError('POSITION_REMOVED', 'retention removed events during the dry run; try again');
+    };
+    const [firstDeletedId, lastDeletedId] = [await idOf(firstCounter), await idOf(firstCounter + deletedEvents - 1)];
+    return { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents };
   });
 }
 

@@ -112,15 +112,17 @@ export class Scheduler {
    * lower.
    */
   async firstToKeep(wanted: number): Promise<number> {
-    let oldest: ScheduleKey | undefined;
-    for await (const keys of this.pending().below(wanted)) {
-      [oldest] = keys;
-      if (oldest !== undefined) break;
-    }
+    const oldest = await this.oldestPendingBelow(wanted);
     const hold = oldest && { counter: oldest[1], dueMs: oldest[0], events: wanted - oldest[1] };
     if (hold !== undefined && this.hold === undefined) this.options.streamObserver?.schedule?.holdsRetention(hold);
     this.hold = hold;
     return hold?.counter ?? wanted;
+  }
+
+  /** @internal */
+  async oldestPendingBelow(end: number): Promise<ScheduleKey | undefined> {
+    for await (const [oldest] of this.pending().below(end)) if (oldest !== undefined) return oldest;
+    return undefined;
   }
 
   /** The pending event that stopped this leader's last retention check, if any. */

@@ -23,6 +23,28 @@ describe('the console on a secured cluster', () => {
     return tab;
   };
 
+  it('asks before a retention change deletes events', async () => {
+    await clientOf().createStream('logs');
+    const logs = clientOf('logs');
+    for (let count = 0; count < 5; count++) await logs.produce({ namespace: '/a' });
+    await using tab = await openAsAdmin('#/streams');
+    await tab.link('Settings', tab.row('logs')).click();
+    const propose = async (): Promise<void> => {
+      await tab.submit('Edit retention', { 'Maximum events': '2' });
+      await tab.sees('deletes 3 events from stream logs, up to id 3.1, and keeps 2', tab.dialog);
+    };
+    await propose();
+    await tab.checkAccessibility();
+    assert.equal(await tab.button('Save and delete').isDisabled(), true);
+    await tab.button('Cancel').click();
+    assert.equal((await logs.stream()).settings.maxEvents, null);
+    await propose();
+    await tab.dialog.getByRole('textbox').fill('logs');
+    await tab.submit(undefined);
+    await until('the events are deleted', async () => (await logs.stream()).events === 2);
+    await clientOf().deleteStream('logs');
+  });
+
   it('creates, configures and deletes a stream', async () => {
     await using tab = await openAsAdmin('#/streams');
     await tab.submit('Create stream', { Name: '<b>x' });

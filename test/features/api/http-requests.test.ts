@@ -101,3 +101,22 @@ test('onGap=continue reports deleted events and continues with the first retaine
   assert.deepEqual(messages[0], { op: 'gap', id: 's', ...gap });
   assert.equal(messages[2].events[0].id, gap.firstId);
 });
+
+test('a retention preview changes nothing, and an update refuses to be a dry run', async () => {
+  const path = '/v1/streams/previewed';
+  await send('/v1/streams', {}, '{"name":"previewed"}');
+  for (let count = 0; count < 3; count++) await send(`${path}/events`, {}, '{"namespace":"/a"}');
+  assert.match(
+    await send(`${path}/retention/preview`, {}, '{"maxEvents":1}'),
+    /^200 {"deletedEvents":2,"firstDeletedId":"0+100001","lastDeletedId":"0+200001",.*"retainedEvents":1}/,
+  );
+  for (const [query, body] of [
+    ['?dryRun=true', '{"maxEvents":1}'],
+    ['', '{"maxEvents":1,"dryRun":true}'],
+  ] as const) {
+    const headers = { 'content-type': 'application/json' };
+    const response = await fetch(`http://127.0.0.1:${port}${path}${query}`, { method: 'PATCH', headers, body });
+    assert.match(`${response.status} ${await response.text()}`, /^400 .*dryRun/);
+  }
+  assert.match(await send(path), /"maxEvents":null/);
+});

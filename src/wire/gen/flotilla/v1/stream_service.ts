@@ -108,6 +108,19 @@ export interface SetStreamResponse {
   stream: StreamInfo | undefined;
 }
 
+export interface PreviewRetentionRequest {
+  stream: string;
+  settings: StreamSettings | undefined;
+}
+
+export interface PreviewRetentionResponse {
+  deletedEvents: number;
+  firstDeletedId: string;
+  lastDeletedId: string;
+  deferredEvents: number;
+  retainedEvents: number;
+}
+
 function createBaseStreamSettings(): StreamSettings {
   return { maxEvents: 0, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined };
 }
@@ -1214,6 +1227,153 @@ export const SetStreamResponse: MessageFns<SetStreamResponse> = {
   },
 };
 
+function createBasePreviewRetentionRequest(): PreviewRetentionRequest {
+  return { stream: "", settings: undefined };
+}
+
+export const PreviewRetentionRequest: MessageFns<PreviewRetentionRequest> = {
+  encode(message: PreviewRetentionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.settings !== undefined) {
+      StreamSettings.encode(message.settings, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreviewRetentionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreviewRetentionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.settings = StreamSettings.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePreviewRetentionResponse(): PreviewRetentionResponse {
+  return { deletedEvents: 0, firstDeletedId: "", lastDeletedId: "", deferredEvents: 0, retainedEvents: 0 };
+}
+
+export const PreviewRetentionResponse: MessageFns<PreviewRetentionResponse> = {
+  encode(message: PreviewRetentionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.deletedEvents !== 0) {
+      writer.uint32(8).uint64(message.deletedEvents);
+    }
+    if (message.firstDeletedId !== "") {
+      writer.uint32(18).string(message.firstDeletedId);
+    }
+    if (message.lastDeletedId !== "") {
+      writer.uint32(26).string(message.lastDeletedId);
+    }
+    if (message.deferredEvents !== 0) {
+      writer.uint32(32).uint64(message.deferredEvents);
+    }
+    if (message.retainedEvents !== 0) {
+      writer.uint32(40).uint64(message.retainedEvents);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreviewRetentionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreviewRetentionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.deletedEvents = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.firstDeletedId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.lastDeletedId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.deferredEvents = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.retainedEvents = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 export type StreamServiceDefinition = typeof StreamServiceDefinition;
 export const StreamServiceDefinition = {
   name: "StreamService",
@@ -1256,6 +1416,14 @@ export const StreamServiceDefinition = {
       requestType: SetStreamRequest as typeof SetStreamRequest,
       requestStream: false,
       responseType: SetStreamResponse as typeof SetStreamResponse,
+      responseStream: false,
+      options: {},
+    },
+    previewRetention: {
+      name: "PreviewRetention",
+      requestType: PreviewRetentionRequest as typeof PreviewRetentionRequest,
+      requestStream: false,
+      responseType: PreviewRetentionResponse as typeof PreviewRetentionResponse,
       responseStream: false,
       options: {},
     },

@@ -1,0 +1,41 @@
+import { FlotillaError } from '../../src/base/index.js';
+import type { FlotillaClient, RetentionPreview, StreamChanges } from '../../src/client/index.js';
+import { confirm } from '../io/confirm.js';
+import { withProgress } from '../io/output.js';
+
+export function previewRetention(client: FlotillaClient, changes: StreamChanges): Promise<RetentionPreview> {
+  return withProgress('counting', () => client.setStream(changes, { dryRun: true }));
+}
+
+export function previewText(stream: string, preview: RetentionPreview): string {
+  const { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents } = preview;
+  if (deletedEvents === 0) return `Would delete no events from stream ${stream}`;
+  const deleted =
+    deletedEvents === 1
+      ? `1 event (${firstDeletedId})`
+      : `${deletedEvents} events (${firstDeletedId} to ${lastDeletedId})`;
+  const deferred = deferredEvents === 0 ? '' : `. A pending scheduled event delays the deletion of ${deferredEvents}`;
+  return `Would permanently delete ${deleted} from stream ${stream}, and keep ${retainedEvents}${deferred}`;
+}
+
+/** Asks on the terminal if a change would delete events. Rejects with CANCELLED if the user declines. */
+export async function confirmRetention(client: FlotillaClient, stream: string, changes: StreamChanges): Promise<void> {
+  if (![changes.maxEvents, changes.maxBytes, changes.maxAgeMs].some((limit) => typeof limit === 'number')) return;
+  const warning = await deletionWarning(client, stream, changes);
+  if (warning !== undefined && !(await confirm(`${warning}. Continue?`)))
+    throw new FlotillaError('CANCELLED', 'nothing was changed');
+}
+
+async function deletionWarning(
+  client: FlotillaClient,
+  stream: string,
+  changes: StreamChanges,
+): Promise<string | undefined> {
+  try {
+    const preview = await previewRetention(client, changes);
+    return preview.deletedEvents === 0 ? undefined : previewText(stream, preview);
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED') throw error;
+    return `This may permanently delete events from stream ${stream}; the cluster cannot count them until it is upgraded`;
+  }
+}

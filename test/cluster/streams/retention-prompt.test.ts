@@ -1,0 +1,68 @@
+/** Tests the dry run and the confirmation of `stream set`, with and without a terminal. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import {
+  CommandProcess,
+  type CommandResult,
+  flotilla,
+  QUICK_COMMAND,
+} from '../../support/processes/command-process.js';
+import { start } from '../migrate/releases.js';
+
+const EVENTS = Array.from({ length: 10 }, () => ({ namespace: '/a' }));
+
+const inScript = (address: string, flags: string): Promise<CommandResult> =>
+  flotilla(`stream set -H ${address} ${flags}`.split(' '));
+
+/** Without `answer`, a question makes the command hang, which fails the test. */
+async function inTerminal(address: string, flags: string, answer?: string): Promise<CommandResult> {
+  const line = `'${process.execPath}' '${QUICK_COMMAND}' stream set -H ${address} ${flags}`;
+  const command = new CommandProcess('script', ['-qefc', line, '/dev/null']);
+  if (answer !== undefined) {
+    await command.waitForOutput(/\[y\/N\]/);
+    command.write(`${answer}\n`);
+  }
+  return await command.result();
+}
+
+test(
+  'stream set asks only on a terminal, and only if events would be deleted',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const { address } = cluster.node(1);
+    const client = cluster.client();
+    await client.append(EVENTS);
+    const outcomeOf = async ({ code }: CommandResult): Promise<unknown[]> => [
+      code,
+      (await client.stream()).settings.maxEvents,
+    ];
+
+    const dry = await inScript(address, '--max-events 7 --dry-run --yes');
+    assert.match(
+      dry.stdout + dry.stderr,
+      /^Would permanently delete 3 events \(0+100001 to 0+300001\) from stream default, and keep 7\n$/,
+    );
+    const declined = await inTerminal(address, '--max-events 99 --max-bytes 1', '');
+    assert.match(declined.stdout, /delete 10 events.*nothing was changed/s);
+    assert.deepEqual(await outcomeOf(declined), [1, null]);
+    assert.deepEqual(await outcomeOf(await inTerminal(address, '--max-events 10')), [0, 10]);
+    assert.deepEqual(await outcomeOf(await inTerminal(address, '--max-events 9', 'y')), [0, 9]);
+    assert.deepEqual(await outcomeOf(await inTerminal(address, '--max-events 8 --yes')), [0, 8]);
+    assert.deepEqual(await outcomeOf(await inScript(address, '--max-events 7')), [0, 7]);
+  }),
+);
+
+test(
+  'beside an older node, a dry run is refused and a terminal still asks',
+  withCluster({ nodes: 2 }, async (cluster) => {
+    await Promise.all([start(cluster, '1e824f7', [cluster.node(1)]), start(cluster, 'current', [cluster.node(2)])]);
+    await cluster.client().append(EVENTS);
+    for (const { address } of cluster.nodes) {
+      const client = cluster.client({ hosts: address, followLeader: false });
+      await assert.rejects(client.setStream({ maxEvents: 1 }, { dryRun: true }), { code: 'UPGRADE_NEEDED' });
+      assert.equal((await client.stream()).settings.maxEvents, null);
+    }
+    const { stdout } = await inTerminal(cluster.node(1).address, '--max-events 5', 'y');
+    assert.match(stdout, /may permanently delete events.*max events +5/s);
+  }),
+);
