@@ -2,7 +2,8 @@
  * Usage: npm run faults -- KIND [NODES] [ROUNDS], after `npm run setup`
  *
  * mixed      Run producers, conditional appends, consumer groups and tails on a secured cluster under kills, pauses,
- *            partitions, bit flips on all nodes, stale files and a low descriptor limit. Options: [--duration 2m]
+ *            partitions, bit flips on all nodes, stale files and a low descriptor limit. Also fails if a client call
+ *            hangs, or gets an error that no outage explains. Options: [--duration 2m]
  *            [--seed N] [--streams 200] [--faults KIND...]
  * kill       Send SIGKILL to a node at a random time under load, then run `flotilla verify` on its data. Repeats ROUNDS
  *            times (default 200).

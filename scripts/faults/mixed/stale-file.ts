@@ -7,7 +7,8 @@ import type { ClusterNode } from '../../../test/support/processes/cluster-node.j
 import { until } from '../../../test/support/until.js';
 import { fingerprint } from '../../damage/node-folder.js';
 import { type FaultContext, pick } from './fault-context.js';
-import { BUSY_STREAMS, SETTLE_MS } from './workload.js';
+import { SETTLE_MS } from './settled.js';
+import { BUSY_STREAMS } from './workload.js';
 
 /** Long enough for two nodes to elect leaders and overwrite events that both lack. */
 const WITHOUT_WITNESS_MS = 5000;

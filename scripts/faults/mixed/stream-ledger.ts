@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { type AppendOptions, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { Ledger } from '../../../test/support/clients/ledger.js';
+import { settled } from './settled.js';
 
 export interface StoredEvent {
   readonly id: string;
@@ -15,20 +16,24 @@ export interface StoredEvent {
 export class StreamLedger extends Ledger {
   private next = 0;
 
-  /** Appends an event with unique data. */
+  /** Appends an event with unique data. Throws if the call hangs, or fails with an error that no outage explains. */
   async append(
     client: FlotillaClient,
-    event: { namespace: string; parentId?: string | undefined },
+    event: { namespace: string; parentId?: string | undefined; tags?: string[] },
     options: AppendOptions = {},
   ): Promise<void> {
     const data = createHash('shake256', { outputLength: 150 })
       .update(`${this.name} ${this.next++}`)
       .digest('base64');
     try {
-      this.acknowledged.set(data, (await client.append([{ ...event, data }], options)).id);
+      const { id } = await settled(`an append to ${this.name}`, client.append([{ ...event, data }], options));
+      this.acknowledged.set(data, id);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       this.recordFailure(data, error);
+      const expected =
+        event.namespace === '/forbidden' ? 'PERMISSION_DENIED' : options.expectLast && 'CONDITION_FAILED';
+      if (error.code !== expected && !error.retryable && !error.uncertain) throw error;
     }
   }
 

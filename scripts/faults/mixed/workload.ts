@@ -1,16 +1,24 @@
 import assert from 'node:assert/strict';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import {
+  type ClientOptions,
+  type Event,
+  FlotillaClient,
+  FlotillaError,
+  type ReadOptions,
+} from '../../../src/client/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
+import { SETTLE_MS, settled } from './settled.js';
 import { type StoredEvent, StreamLedger } from './stream-ledger.js';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
  */
 export const BUSY_STREAMS = 9;
-export const SETTLE_MS = 120_000;
+/** Tags and idempotency keys require a cluster version, which a node has to learn again after a resync. */
+const TAGS = ['run:mixed'];
 const GROUP = { glob: '/jobs/*', ackTimeoutMs: 3000, backoffMs: 50, backoffMaxMs: 500, maxDeliveries: 1000 };
 
 /** Producers, competing conditional writers, consumer groups and tails, all using a restricted API key. */
@@ -22,6 +30,8 @@ export class Workload {
   private readonly reading = new AbortController();
   private readonly writers: Promise<void>[] = [];
   private readonly readers: Promise<void>[] = [];
+  /** The last counter that each busy stream's tail has received. */
+  private readonly tailed = new Map<string, number>();
   private failure: unknown;
 
   private constructor(cluster: Cluster, names: readonly string[], apiKey: string) {
@@ -93,14 +103,18 @@ export class Workload {
   async finish(): Promise<void> {
     this.writing.abort();
     await Promise.all(this.writers);
+    assert.ifError(this.failure);
     for (const { name: stream } of this.ledgers.slice(0, BUSY_STREAMS))
       await this.withClient({ stream }, async (client) => {
-        const jobs = (await eventsOf(client)).filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
+        const events = await eventsOf(client);
+        const jobs = events.filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
         const isDone = async (): Promise<boolean> => (await client.group('work').info()).acknowledged >= jobs;
         await until(`the consumer group of ${stream} has caught up`, isDone, { timeoutMs: SETTLE_MS });
+        const isTailed = (): boolean => (this.tailed.get(stream) ?? 0) >= events.length;
+        await until(`the tail of ${stream} has caught up`, isTailed, { timeoutMs: SETTLE_MS });
       });
     this.reading.abort();
-    await Promise.all(this.readers);
+    await settled('stopping the consumers', Promise.all(this.readers));
     assert.ifError(this.failure);
   }
 
@@ -125,10 +139,11 @@ export class Workload {
     await group.create();
     const { signal } = this.reading;
     for (let twin = 0; twin < 2; twin++) {
-      this.write(100, (turn) => ledger.append(client, { namespace: `/jobs/${turn % 50}` }));
+      this.write(100, (turn) =>
+        ledger.append(client, { namespace: `/jobs/${turn % 50}` }, twin === 0 ? {} : { idempotencyKey: `job-${turn}` }),
+      );
       this.write(300, async () => {
-        let parentId: string | undefined;
-        for await (const { id } of client.read({ glob: '/chain', backwards: true, limit: 1 })) parentId = id;
+        const parentId = (await eventsOf(client, { glob: '/chain', backwards: true, limit: 1 }))[0]?.id;
         await ledger.append(
           client,
           { namespace: '/chain', parentId },
@@ -136,7 +151,11 @@ export class Workload {
         );
       });
       const consume = () =>
-        group.run((delivery) => delivery.respond([{ namespace: '/results' }]), { signal, onFailure: () => undefined });
+        group.run(
+          (delivery) =>
+            settled(`a response in ${ledger.name}`, delivery.respond([{ namespace: '/results', tags: TAGS }])),
+          { signal, onFailure: (error) => this.check(error, signal) },
+        );
       this.readers.push(this.repeat(signal, 100, consume));
     }
     let last = { id: undefined as string | undefined, counter: 0 };
@@ -145,6 +164,7 @@ export class Workload {
         for await (const { id, counter } of client.tail({ startAfter: last.id, signal })) {
           assert.equal(counter, last.counter + 1, `a tail of ${ledger.name} got ${id} after ${last.id}`);
           last = { id, counter };
+          this.tailed.set(ledger.name, counter);
         }
       }),
     );
@@ -153,8 +173,11 @@ export class Workload {
   private writeRoundRobin(): void {
     this.write(50, async (turn) => {
       const ledger = this.ledgers[turn % this.ledgers.length] ?? assert.fail();
-      await this.withClient({ stream: ledger.name }, async (client) => {
-        for (const namespace of ['/idle', '/forbidden']) await ledger.append(client, { namespace });
+      // Start at each node in turn, so that nodes without a usable replica have to relay appends.
+      const addresses = this.cluster.nodes.map(({ address }) => address);
+      const hosts = [...addresses.splice(turn % addresses.length), ...addresses];
+      await this.withClient({ stream: ledger.name, hosts }, async (client) => {
+        for (const namespace of ['/idle', '/forbidden']) await ledger.append(client, { namespace, tags: TAGS });
       });
     });
   }
@@ -163,13 +186,18 @@ export class Workload {
     this.writers.push(this.repeat(this.writing.signal, pauseMs, step));
   }
 
-  /** Repeats a step until aborted. Errors caused by an outage are ignored, and any other error fails the run. */
+  /** Errors caused by an outage are ignored, and any other error fails the run. */
+  private check(error: unknown, signal: AbortSignal): void {
+    const isExpected =
+      error instanceof FlotillaError &&
+      (error.retryable || error.uncertain || error.code === 'DELIVERY_EXPIRED' || signal.aborted);
+    if (!isExpected) this.failure ??= error;
+  }
+
+  /** Repeats a step until aborted. */
   private async repeat(signal: AbortSignal, pauseMs: number, step: (turn: number) => Promise<void>): Promise<void> {
     for (let turn = 0; !signal.aborted && this.failure === undefined; turn++) {
-      await step(turn).catch((error: unknown) => {
-        const isExpected = error instanceof FlotillaError && (error.retryable || error.uncertain || signal.aborted);
-        if (!isExpected) this.failure ??= error;
-      });
+      await step(turn).catch((error: unknown) => this.check(error, signal));
       await sleep(pauseMs);
     }
   }
@@ -179,7 +207,7 @@ export class Workload {
     run: (client: FlotillaClient) => Promise<Result>,
   ): Promise<Result> {
     const client = new FlotillaClient({ ...this.access, ...options });
-    return await run(client).finally(() => client.close());
+    return await run(client).finally(() => settled('closing a client', client.close()));
   }
 }
 
@@ -188,9 +216,13 @@ function falseIfRetryable(error: unknown): false {
   throw error;
 }
 
-async function eventsOf(client: FlotillaClient): Promise<StoredEvent[]> {
+function eventsOf(client: FlotillaClient, options: ReadOptions = {}): Promise<StoredEvent[]> {
+  return settled('a read', collect(client.read(options)));
+}
+
+async function collect(read: AsyncIterable<Event>): Promise<StoredEvent[]> {
   const events: StoredEvent[] = [];
-  for await (const event of client.read()) {
+  for await (const event of read) {
     const { id, counter, namespace, parentId } = event;
     events.push({ id, counter, namespace, parentId: parentId || undefined, data: event.text() });
   }
