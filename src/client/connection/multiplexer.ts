@@ -21,6 +21,7 @@ export class Multiplexer implements CallCarrier {
   private readonly unanswered = new Map<number, NodeJS.Timeout>();
   private readonly commands: proto.CallCommand[] = [];
   private readonly idleTimer: NodeJS.Timeout;
+  private blockedTimer: NodeJS.Timeout | undefined;
   private lastId = 0;
   private isWritable = false;
   private readonly flushTask = new CoalescedTask(() => {
@@ -81,6 +82,7 @@ export class Multiplexer implements CallCarrier {
     if (this.isClosed) return;
     this.isClosed = true;
     clearTimeout(this.idleTimer);
+    clearTimeout(this.blockedTimer);
     for (const timer of this.unanswered.values()) clearTimeout(timer);
     for (const call of this.calls) call.end(failure);
     this.calls.clear();
@@ -132,7 +134,19 @@ export class Multiplexer implements CallCarrier {
     for (const waiting of this.backlog.drain(this.isWritable ? call.stream : undefined)) waiting.cancel(failure);
   }
 
+  /** Queued calls have no timeout. They rely on that of a sent call, or on this one if none awaits a response. */
+  private timeOutBlocked(): void {
+    if (this.unanswered.size > 0) {
+      this.blockedTimer?.refresh();
+      return;
+    }
+    this.isRetired = true;
+    const failure = new FlotillaError('DEADLINE_EXCEEDED', `${this.address} is not reading requests`);
+    for (const waiting of this.backlog.drain(undefined)) waiting.cancel(failure);
+  }
+
   private resume(): void {
+    clearTimeout(this.blockedTimer);
     this.isWritable = true;
     this.flushTask.schedule();
   }
@@ -154,5 +168,6 @@ export class Multiplexer implements CallCarrier {
       // Ignore the error, because `run` reports a broken stream.
       blocked?.then(() => this.resume()).catch(() => undefined);
     }
+    if (!this.isWritable) this.blockedTimer = setTimeout(() => this.timeOutBlocked(), LIMITS.clientOverdueMs);
   }
 }

@@ -48,6 +48,14 @@ interface Outcome {
   readonly expiredIds?: readonly number[];
 }
 
+interface PendingRequest {
+  /** On the clock of the session's failure detector. */
+  readonly sentMs: number;
+  readonly resolve: (outcome: Outcome) => void;
+}
+
+const UNCONFIRMED = 'the acknowledgement may not have been recorded, so the event may be redelivered';
+
 const NO_FAILURES: Failures = new Map();
 
 /** One session of a consumer with the leader of its stream. */
@@ -60,7 +68,7 @@ export class ConsumerSession {
   private readonly context: ClientContext;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
   private readonly call: ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
-  private readonly requests = new Map<string, (outcome: Outcome) => void>();
+  private readonly requests = new Map<string, PendingRequest>();
   private readonly batches = new Map<Verb, Batch>();
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
   private watch: FailureDetector | undefined;
@@ -106,6 +114,7 @@ export class ConsumerSession {
         context,
         connection,
         probe: () => this.probe(),
+        onTick: () => this.expire(),
         onLost: (why) => call.cancel(why),
       });
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
@@ -261,10 +270,24 @@ export class ConsumerSession {
   }
 
   private settled({ requestId, outcome, expiredIds }: proto.Settled): void {
-    const resolve = this.requests.get(requestId);
+    const resolve = this.requests.get(requestId)?.resolve;
     this.requests.delete(requestId);
     if (outcome?.$case === 'failure') resolve?.({ failure: failureFromProto(outcome.value), expiredIds });
     else resolve?.({ receipt: outcome?.value });
+  }
+
+  /** Applies the client's timeout. A node can respond to probes while a request waits for a stalled replica. */
+  private expire(): void {
+    const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
+    const cutoffMs = (this.watch?.runningMs ?? 0) - timeoutMs;
+    if (cutoffMs <= 0) return;
+    const late = `${this.client.address} has not answered within ${timeoutMs} ms`;
+    if (this.state === 'joining') this.call.cancel(new FlotillaError('DEADLINE_EXCEEDED', late));
+    for (const [requestId, { sentMs, resolve }] of this.requests) {
+      if (sentMs >= cutoffMs) return;
+      this.requests.delete(requestId);
+      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', `${late}; ${UNCONFIRMED}`) });
+    }
   }
 
   private probe(): void {
@@ -311,7 +334,7 @@ export class ConsumerSession {
     if (this.state !== 'joined' && this.state !== 'stopping') return Promise.resolve({ failure: connectionLost() });
     const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
     return new Promise((resolve) => {
-      this.requests.set(value.requestId, resolve);
+      this.requests.set(value.requestId, { sentMs: this.watch?.runningMs ?? 0, resolve });
       void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
     });
   }
@@ -319,9 +342,8 @@ export class ConsumerSession {
   private close(cause: FlotillaError): void {
     this.state = 'closed';
     this.watch?.stop();
-    const message = 'the acknowledgement may not have been recorded, so the event may be redelivered';
-    for (const resolve of this.requests.values())
-      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', message, { cause }) });
+    for (const { resolve } of this.requests.values())
+      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', UNCONFIRMED, { cause }) });
     this.requests.clear();
     this.call.cancel();
     this.client.close();

@@ -18,6 +18,8 @@ export interface FailureDetectorOptions {
   readonly connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
   /** Sends a message that the node must respond to. */
   readonly probe: () => void;
+  /** Called whenever {@link FailureDetector.runningMs} advances. */
+  readonly onTick: () => void;
   readonly onLost: (reason: FlotillaError) => void;
 }
 
@@ -26,6 +28,8 @@ export interface FailureDetectorOptions {
  * short silence the detector fails over only if another node can reach a working leader.
  */
 export class FailureDetector {
+  /** The time since the start, excluding time during which this process was blocked. */
+  runningMs = 0;
   private readonly options: FailureDetectorOptions;
   private readonly timer = setInterval(() => this.tick(), TICK_MS).unref();
   private silence = { ticks: 0, limit: LIMIT_TICKS };
@@ -54,7 +58,9 @@ export class FailureDetector {
   }
 
   private tick(): void {
-    const { context, connection, probe, onLost } = this.options;
+    const { context, connection, probe, onTick, onLost } = this.options;
+    this.runningMs += TICK_MS;
+    onTick();
     this.wasLate = this.isLate;
     this.tickMs = performance.now();
     const ticks = ++this.silence.ticks;

@@ -218,3 +218,39 @@ test('a consumer that stays connected to one node discovers nodes that join late
     /at the later node/,
   );
 });
+
+test('a consumer rejoins if its node responds to probes but never confirms the join', async (context) => {
+  let joins = 0;
+  const address = await serve(context, (stream) =>
+    stream.receive(() => {
+      if (++joins > 1) throw new FlotillaError('NOT_FOUND', 'the second join');
+    }),
+  );
+  const client = new FlotillaClient({ hosts: address, timeoutMs: 2000 });
+  context.after(() => client.close());
+  await assert.rejects(
+    client.group('billing').run(() => undefined),
+    /the second join/,
+  );
+});
+
+test('an acknowledgement that a responsive node never confirms has an unknown outcome', async (context) => {
+  const address = await serve(context, async (stream) => {
+    const send = ($case, value) =>
+      stream.send({ response: { $case, value }, incarnation: '', tracksLeases: true, followsChanges: true });
+    await send('joined', GROUP);
+    await send('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT }] });
+    await stream.receive(({ request }) =>
+      request?.$case === 'settlement' && request.value.answers.length === 0
+        ? send('settled', { requestId: request.value.requestId, expiredIds: [] })
+        : undefined,
+    );
+  });
+  const client = new FlotillaClient({ hosts: address, timeoutMs: 2000 });
+  context.after(() => client.close());
+  for await (const delivery of client.group('billing')) {
+    await assert.rejects(delivery.acknowledge(), { code: 'OUTCOME_UNKNOWN', message: /within 2000 ms/ });
+    return;
+  }
+  assert.fail('the event was not delivered');
+});
