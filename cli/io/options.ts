@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander';
 import {
   COUNT_UNITS,
+  credentialProblem,
   DURATION_UNITS,
   ERRORS,
   FlotillaError,
@@ -10,6 +11,7 @@ import {
   type PageRequest,
   parseBoolean,
   parseQuantity,
+  parseSecretFile,
   quantityHint,
 } from '../../src/base/index.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
@@ -282,6 +284,9 @@ export async function openClient(settings: Settings, options: ClientOptions = {}
   const hosts = settings.parsed('host', (text) => text.split(',').map((part) => parseHost(part, port)));
   if (settings.isFlagGiven('port') && hosts?.every((host) => !host.endsWith(`:${port}`)))
     warn('--port has no effect, because every host has its own port');
+  const credential = security.token === undefined ? 'api-key' : 'token';
+  const problem = credentialProblem(security.token ?? security.apiKey);
+  if (problem !== undefined) settings.reject(credential, problem);
   // At this point, only the host list can still be invalid.
   return settings.checked(
     'host',
@@ -304,10 +309,12 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
   return { ca: ca ?? authority.certificate, apiKey, token, identity };
 }
 
-/** Derives the certificate authority from the --cluster-key file. */
+/** Derives the certificate authority from --cluster-key. */
 export async function authorityOf(settings: Settings) {
   const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
-  const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readTextFile(path)));
+  const key = settings.parsed('cluster-key', (value) =>
+    ClusterKey.isKey(value) ? ClusterKey.parse(value) : parseSecretFile(value, readTextFile, ClusterKey.parse),
+  );
   if (key === undefined) return settings.missing('cluster-key', ': specify the key file that the nodes use');
   return new CertificateAuthority(key.authorityKey);
 }

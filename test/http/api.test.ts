@@ -200,6 +200,11 @@ describe('HTTP API', () => {
     const refusals: readonly (readonly [string, Promise<Response>, RegExp])[] = [
       ['a form body', post(url, 'a=b', { 'content-type': 'application/x-www-form-urlencoded' }), /content-type/],
       ['invalid JSON', post(url, '[{},nothing]'), /events\[1\]: not JSON/],
+      [
+        'a password without quotes',
+        post(new URL('/v1/tokens', url).href, '{"user":"ann","password":hunter2}'),
+        /not JSON: Unexpected token 'h'$/,
+      ],
       ['an unknown key', post(url, '[{"namespace":"/a"},{"nmespace":"/a"}]'), /events\[1\].*nmespace/],
       [
         'an invalid condition',
