@@ -263,6 +263,10 @@ export const ERROR_REASONS = {
     code: 'TOO_MANY_REQUESTS',
     meaning: 'The node has no connection left for this caller. Another node may have one.',
   },
+  COPIED_DIRECTORY: {
+    code: 'FOREIGN_NODE',
+    meaning: "The node stopped because its data directory is a copy of a running member's.",
+  },
   CONNECTION_REFUSED: { code: 'UNREACHABLE', meaning: 'The host is up, but nothing listens on the port.' },
   PROTOCOL_MISMATCH: {
     code: 'UNREACHABLE',

@@ -403,7 +403,7 @@ function createReplication(
     streamObserver: observeStream(metrics, raftLogger, group, (erasure) =>
       onErased(erasure, streamOf(replication.cluster.state, group)?.name),
     ),
-    webhooks,
+    ...(config.webhooks && { webhooks }),
     ...(group === DEFAULT_GROUP ? { initialSettings: config.retention, noOpPayload } : {}),
   });
   const replication = new Replication({

@@ -1,9 +1,12 @@
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
+import { isCopyError } from '../peer/index.js';
 import {
   type LevelStorage,
+  markAsCopy,
   type NodeDirectory,
   openStorage,
+  requireNoCopyNote,
   SpaceGuard,
   type StorageOptions,
 } from '../storage/index.js';
@@ -69,7 +72,7 @@ interface NodeRun {
 type SharedParts = Omit<NodeParts, keyof NodeRun>;
 
 /**
- * Runs a node and restarts it within the process when needed. If peers report that its disk was rolled back, it
+ * Runs a node and restarts it within the process when needed. If a peer reveals that its disk was rolled back, it
  * quarantines its data and rejoins the cluster, as it does when it finds corruption at startup.
  */
 export class NodeSupervisor {
@@ -96,8 +99,9 @@ export class NodeSupervisor {
     const volume = await environment.openVolume(config, logging);
     const { directory } = volume;
     const { predecessor } = directory.identity;
-    if (predecessor !== undefined) logResync(logging, predecessor.reason, undefined);
     try {
+      await requireNoCopyNote(directory);
+      if (predecessor !== undefined) logResync(logging, predecessor.reason, undefined);
       const security = nodeSecurityOf(config);
       const channel = environment.channel ?? security?.channel;
       const supervisor = new NodeSupervisor({ ...parts, directory, security, channel }, volume);
@@ -257,8 +261,23 @@ export class NodeSupervisor {
     const loss = error === undefined ? undefined : this.parts.directory.guard?.detect();
     const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
     if (loss !== undefined) this.directoryLost(loss);
+    else if (isCopyError(error) && !this.stopping) this.restarting = this.stopAsCopy(messageOf(error));
     else if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
     else this.restarting = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
+  }
+
+  /** Never rejects. */
+  private async stopAsCopy(evidence: string): Promise<void> {
+    const { directory, logging } = this.parts;
+    try {
+      const error = await markAsCopy(directory, evidence);
+      logging.logger('node').error({ code: error.code }, error.message);
+      await this.abandon();
+      await directory.close();
+      this.settle({ error });
+    } catch (error) {
+      this.settle({ error });
+    }
   }
 
   private async resync(why: FlotillaError): Promise<void> {

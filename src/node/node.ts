@@ -15,6 +15,7 @@ import { KnownAccounts } from './known-accounts.js';
 import { MemberReadiness } from './member-readiness.js';
 import type { NodeParts } from './node-parts.js';
 import { mirrorBudgets } from './observers.js';
+import { requireNoRunningOriginal } from './running-original.js';
 import { StatusLog } from './status-log.js';
 import { SupportedVersions } from './supported-versions.js';
 import { UnsecuredStartGuard } from './unsecured-start.js';
@@ -22,6 +23,8 @@ import { VERSION } from './version.js';
 
 /** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
 type Phase = 'forming' | 'serving' | 'removed' | 'leaving' | 'stopping' | 'ended';
+
+const NO_WEBHOOKS = 'this node runs with --no-webhooks, so the streams that it leads send no webhook requests';
 
 /** One run of a node, from binding its ports to closing its files. It forms or joins a cluster and serves in it. */
 export class FlotillaNode implements NodeBackend {
@@ -110,6 +113,7 @@ export class FlotillaNode implements NodeBackend {
     this.boundHttpPort = await this.servers.listenHttp();
     const { dataDirectory } = config;
     logging.logger('node').info({ version: VERSION, address: this.address, dataDirectory }, 'listening');
+    if (!config.webhooks) logging.logger('node').info({}, NO_WEBHOOKS);
     const { limit } = processBudget();
     if (limit < DESCRIPTOR_LIMIT_MIN)
       logging.logger('node').warn({ limit }, `the limit of open files is below ${DESCRIPTOR_LIMIT_MIN}; raise it`);
@@ -234,7 +238,12 @@ export class FlotillaNode implements NodeBackend {
   private async formAndServe(formation: Formation): Promise<void> {
     const { self, versions, parts } = this;
     try {
-      const founded = await formation.form(this.forming.signal);
+      // A member's formation ends at once, so it keeps reporting its cluster during the probe. A resyncing node must
+      // not ask to join before the probe has ended.
+      const { signal } = this.forming;
+      const known = parts.directory.identity.clusterId === undefined ? undefined : await formation.form(signal);
+      await requireNoRunningOriginal(parts, self, signal);
+      const founded = known ?? (await formation.form(signal));
       if (this.phase !== 'forming') return;
       await joinCluster(parts, self, founded);
       if (this.phase !== 'forming') return;
@@ -279,6 +288,7 @@ export class FlotillaNode implements NodeBackend {
   readiness(): Readiness {
     const reasons = this.reasonsNotReady();
     const warnings = [...this.parts.space.warnings, ...(this.member?.warnings ?? [])];
+    if (!this.parts.config.webhooks) warnings.push(NO_WEBHOOKS);
     return { ready: reasons.length === 0, reasons, warnings };
   }
 

@@ -90,16 +90,23 @@ export async function requireReachable(
   self: Member,
   security: ChannelSecurity | undefined,
 ): Promise<void> {
-  const discovery = new RpcDiscoveryClient(security);
   try {
-    const met = await fetchIntroduction(discovery, joiner.address, self);
-    if (met.self.instance === joiner.instance) return;
+    const met = await identify(joiner.address, self, security);
+    if (met.instance === joiner.instance) return;
     throw new FlotillaError('UNREACHABLE', 'another node listens there');
   } catch (cause) {
     const why =
       `actor ${joiner.actor} can't be reached at ${joiner.address} from ${self.address} (${messageOf(cause)}), ` +
       'so it was not added; check its --advertise and the network';
     throw new FlotillaError('NOT_READY', why, { cause });
+  }
+}
+
+/** Returns the node at `address` as it describes itself, without proof. */
+export async function identify(address: string, self: Member, security: ChannelSecurity | undefined): Promise<Member> {
+  const discovery = new RpcDiscoveryClient(security);
+  try {
+    return (await fetchIntroduction(discovery, address, self)).self;
   } finally {
     discovery.keep(new Set());
   }

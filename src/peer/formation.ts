@@ -3,6 +3,7 @@ import type { KeyPins } from '../machine/cluster/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
+import { copyError } from './copies.js';
 import {
   type DiscoveryClient,
   fetchIntroduction,
@@ -26,6 +27,7 @@ import {
   whyCannotForm,
 } from './founding.js';
 import { MigratedKeys } from './migrated-keys.js';
+import { probe } from './probe.js';
 
 /** The pause between rounds of introductions, and the random fraction added to it. */
 const ROUND_MS = 120;
@@ -222,6 +224,8 @@ export class Formation {
       const round = await this.runRound();
       if (signal.aborted) break;
       this.lastRound = round;
+      const predecessor = round.nodes.find(({ self }) => self.instance === round.predecessor?.instance);
+      if (predecessor !== undefined) await this.requireStopped(predecessor, signal);
       const step = nextStep(round);
       if (step.kind === 'found') return step.founded;
       if (step.kind === 'join') {
@@ -238,6 +242,16 @@ export class Formation {
       if (step.kind !== 'promise' && !isAlone) await this.pause(signal);
     }
     throw new FlotillaError('CANCELLED', 'the node stopped before its cluster formed');
+  }
+
+  /** A resyncing node whose predecessor proves that it is running was started on a copy of its directory. */
+  private async requireStopped(
+    { self: wanted, clusterId, migratedKeys: pins }: Introduction,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { hello, key } = this.joinCredentialsFor(clusterId);
+    const options = { key, migratedKeys: pins && new MigratedKeys({ pins }), security: this.options.security, signal };
+    if ((await probe(wanted.address, { ...hello, wanted }, options)) !== undefined) throw copyError(wanted);
   }
 
   /** Requests to join a cluster. Returns undefined if the attempt should be retried. */

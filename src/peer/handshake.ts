@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
 import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../rpc/index.js';
 import { instanceOf, isSignedBy, type NodeKey, type proto } from '../wire/index.js';
-import { foreign, type Hello, helloMetadata } from './hello.js';
+import { type BootHistory, bootMetadata, foreign, type Hello, helloMetadata, seenBootsMetadata } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
 /*
@@ -13,7 +13,7 @@ import type { MigratedKeys } from './migrated-keys.js';
  *
  *     caller                                   callee
  *     metadata: hello, key, nonce      ──▶
- *                                      ◀──     headers: key, nonce, proof
+ *                                      ◀──     headers: key, nonce, proof, boots
  *     first message: proof             ──▶
  *
  * The handshake authenticates the two nodes. Only TLS prevents a third party from tampering with later messages.
@@ -36,6 +36,7 @@ function signedText(role: Role, method: string, fields: Readonly<Record<string, 
 export class CallerHandshake {
   /** The metadata with which to open the stream. */
   readonly metadata: Readonly<Record<string, string>>;
+  private readonly signed: Readonly<Record<string, string>>;
   private readonly wanted: NodeInstance;
   private readonly key: NodeKey;
   private readonly method: string;
@@ -48,7 +49,9 @@ export class CallerHandshake {
     this.method = method;
     this.wanted = hello.wanted;
     const fields = { [KEY]: hex(key.publicKey), [NONCE]: randomBytes(NONCE_BYTES).toString('hex') };
-    this.metadata = { ...helloMetadata(hello), ...fields };
+    this.signed = { ...helloMetadata(hello), ...fields };
+    // Relayed calls are frequent, and follow a link that the callee has already accepted.
+    this.metadata = method === 'Relay' ? this.signed : { ...this.signed, ...seenBootsMetadata(hello) };
   }
 
   /** Whether the callee has proved that it is the intended node. Nothing from it may be trusted before that. */
@@ -60,7 +63,7 @@ export class CallerHandshake {
   verifyHeaders(header: (key: string) => string | undefined): void {
     const publicKey = Buffer.from(header(KEY) ?? '', 'hex');
     const nonce = header(NONCE) ?? '';
-    const text = signedText('callee', this.method, this.metadata, nonce);
+    const text = signedText('callee', this.method, this.signed, nonce);
     const proof = Buffer.from(header(PROOF) ?? '', 'hex');
     if (!isValid({ instance: this.wanted.instance, publicKey, signature: proof }, text, this.migratedKeys))
       throw foreign(`the remote node failed to prove that it is actor ${this.wanted.actor}`);
@@ -88,7 +91,7 @@ export class CallerHandshake {
   /** Signs the handshake with this node's key or its predecessor's. Must be called after {@link verifyHeaders}. */
   signature(key = this.key): Uint8Array {
     if (this.calleeNonce === undefined) throw foreign(`actor ${this.wanted.actor} has not proved its identity yet`);
-    return key.sign(signedText('caller', this.method, this.metadata, this.calleeNonce));
+    return key.sign(signedText('caller', this.method, this.signed, this.calleeNonce));
   }
 }
 
@@ -112,14 +115,23 @@ export class CalleeHandshake {
   private readonly nonce = randomBytes(NONCE_BYTES).toString('hex');
 
   /** Sends the response headers, which prove this node's identity to the caller. */
-  constructor(call: CallContext, hello: Hello, key: NodeKey, method: string, migratedKeys?: MigratedKeys) {
+  constructor(
+    call: CallContext,
+    hello: Hello,
+    self: BootHistory & { readonly key: NodeKey },
+    method: string,
+    migratedKeys?: MigratedKeys,
+  ) {
     this.migratedKeys = migratedKeys;
     this.hello = hello;
     this.method = method;
+    const { key } = self;
     const names = [...Object.keys(helloMetadata(hello)), KEY, NONCE];
     this.callerMetadata = Object.fromEntries(names.map((name) => [name, call.metadata(name) ?? '']));
     const proof = key.sign(signedText('callee', method, this.callerMetadata, this.nonce));
-    call.sendHeaders({ [KEY]: hex(key.publicKey), [NONCE]: this.nonce, [PROOF]: hex(proof) });
+    // Only a probe reads the boots, and it calls `Deliver`.
+    const boots = method === 'Deliver' && bootMetadata(self);
+    call.sendHeaders({ [KEY]: hex(key.publicKey), [NONCE]: this.nonce, [PROOF]: hex(proof), ...boots });
   }
 
   /** Throws FOREIGN_NODE unless the caller has the key of the instance that it claims. */

@@ -5,17 +5,24 @@ import { formatVersions, parseVersions, type VersionRange } from '../wire/index.
 /** The two connections that a node opens to each peer, so that small messages do not queue behind appends. */
 export type LinkKind = 'control' | 'bulk';
 
+export interface BootHistory {
+  /** The durable count of the node's boots, at least 1. */
+  readonly bootCounter: number;
+  /** The random ids of its recent boots, the current one last. */
+  readonly boots: readonly string[];
+}
+
+type Headers = Pick<CallContext, 'metadata'>;
+
 /** The caller's description of itself, sent at the start of every stream between nodes. */
-export interface Hello {
+export interface Hello extends BootHistory {
   readonly clusterId: string;
   readonly actor: ActorId;
   readonly instance: string;
   /** The caller's advertised HOST:PORT. */
   readonly address: string;
-  /** The durable count of the node's boots. */
-  readonly bootCounter: number;
-  /** The random ids of its recent boots, the current one last. */
-  readonly boots: readonly string[];
+  /** The latest boots of other members that the caller has accepted, by instance. Absent before release 0.4.0. */
+  readonly seenBoots?: ReadonlyMap<string, Boot> | undefined;
   /** The supported protocol versions, starting at the cluster's active version. */
   readonly versions: VersionRange;
   readonly link: LinkKind;
@@ -23,20 +30,44 @@ export interface Hello {
   readonly wanted: NodeInstance;
 }
 
+/** The fields that the handshake signs. Earlier releases expect exactly these. */
 export function helloMetadata(hello: Hello): Record<string, string> {
   return {
     'flotilla-cluster': hello.clusterId,
     'flotilla-actor': String(hello.actor),
     'flotilla-instance': hello.instance,
     'flotilla-address': hello.address,
-    'flotilla-boot': String(hello.bootCounter),
-    'flotilla-boot-ids': hello.boots.join(','),
+    ...bootMetadata(hello),
     'flotilla-protocol': formatVersions(hello.versions),
     'flotilla-features': '',
     'flotilla-link': hello.link,
     'flotilla-wanted-actor': String(hello.wanted.actor),
     'flotilla-wanted-instance': hello.wanted.instance,
   };
+}
+
+export function bootMetadata({ bootCounter, boots }: BootHistory): Record<string, string> {
+  return { 'flotilla-boot': String(bootCounter), 'flotilla-boot-ids': boots.join(',') };
+}
+
+/** Throws FOREIGN_NODE if the history is missing or malformed. */
+export function readBootHistory(headers: Headers): BootHistory {
+  return { bootCounter: wholeNumber(headers, 'flotilla-boot', Number.MAX_SAFE_INTEGER), boots: bootIds(headers) };
+}
+
+export function seenBootsMetadata({ seenBoots }: Hello): Record<string, string> {
+  if (seenBoots === undefined) return {};
+  const entries = [...seenBoots].map(([instance, { bootCounter, bootId }]) => `${instance}:${bootCounter}:${bootId}`);
+  return { 'flotilla-seen-boots': entries.slice(0, LIMITS.bootsRemembered).join(',') };
+}
+
+function readSeenBoots(headers: Headers): Hello['seenBoots'] {
+  const text = headers.metadata('flotilla-seen-boots');
+  if (text === undefined) return undefined;
+  const entries = [...text.matchAll(/([0-9a-f]{32}):(\d{1,15}):([0-9a-f]{16})/g)];
+  return new Map(
+    entries.map(([, instance = '', count, bootId = '']) => [instance, { bootCounter: Number(count), bootId }]),
+  );
 }
 
 /** Parses the caller's hello. Throws FOREIGN_NODE if it is missing or malformed. */
@@ -52,8 +83,8 @@ export function readHello(call: CallContext): Hello {
     actor: actorId(wholeNumber(call, 'flotilla-actor', LIMITS.actorIdMax)),
     instance: call.metadata('flotilla-instance') ?? '',
     address,
-    bootCounter: wholeNumber(call, 'flotilla-boot', Number.MAX_SAFE_INTEGER),
-    boots: bootIds(call),
+    ...readBootHistory(call),
+    seenBoots: readSeenBoots(call),
     versions,
     link,
     wanted: {
@@ -73,6 +104,24 @@ export interface Boot {
   readonly bootCounter: number;
   /** A random id for this boot. */
   readonly bootId: string;
+}
+
+/** Durably records the latest boot seen of each other node. */
+export interface BootRegistry {
+  /** Returns undefined if no boot of this instance has been seen. */
+  lastBoot(instance: string): Boot | undefined;
+  /** Resolves when the boot is durably recorded. */
+  recordBoot(instance: string, boot: Boot): Promise<void>;
+}
+
+export function latestBoot({ bootCounter, boots }: BootHistory): Boot {
+  return { bootCounter, bootId: boots.at(-1) ?? '' };
+}
+
+/** Whether `boot` is in the history, or is too old for the history to contradict it. */
+export function includesBoot({ bootCounter, boots }: BootHistory, boot: Boot): boolean {
+  const id = boots.at(boot.bootCounter - bootCounter - 1);
+  return bootCounter >= boot.bootCounter && (id === undefined || id === boot.bootId);
 }
 
 /**
@@ -100,11 +149,10 @@ export function checkRecipient(
  * if the boot count is implausibly high.
  */
 export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'boots'>, lastBoot: Boot): void {
-  const { actor, bootCounter, boots } = hello;
+  const { actor, bootCounter } = hello;
   if (bootCounter > lastBoot.bootCounter + LIMITS.longestJump)
     throw foreign(`actor ${actor} reports boot count ${bootCounter}, which can't follow ${lastBoot.bootCounter}`);
-  const seen = boots.at(lastBoot.bootCounter - bootCounter - 1);
-  if (bootCounter >= lastBoot.bootCounter && (seen === undefined || seen === lastBoot.bootId)) return;
+  if (includesBoot(hello, lastBoot)) return;
   throw new FlotillaError(
     'ROLLED_BACK',
     `actor ${actor} reports boot count ${bootCounter}, but its data has no record of boot ` +
@@ -121,7 +169,7 @@ export function requireCommonVersion(peer: string, theirs: VersionRange, ours: V
   if (ours.highest < theirs.lowest) throw tooOld(`this node ${formatVersions(ours)}: upgrade this node`);
 }
 
-function wholeNumber(call: CallContext, key: string, max: number): number {
+function wholeNumber(call: Headers, key: string, max: number): number {
   const text = call.metadata(key) ?? '';
   const value = Number(text);
   if (!/^\d{1,16}$/.test(text) || value < 1 || value > max)
@@ -129,7 +177,7 @@ function wholeNumber(call: CallContext, key: string, max: number): number {
   return value;
 }
 
-function bootIds(call: CallContext): string[] {
+function bootIds(call: Headers): string[] {
   const ids = (call.metadata('flotilla-boot-ids') ?? '').split(',');
   const valid = ids.length <= LIMITS.bootsRemembered && ids.every((id) => /^[0-9a-f]{16}$/.test(id));
   if (!valid) throw foreign('flotilla-boot-ids: is not a valid list of boot ids');

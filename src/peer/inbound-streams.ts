@@ -1,8 +1,18 @@
 import { type ActorId, FlotillaError, LIMITS, type Member, type Voucher } from '../base/index.js';
 import type { CallContext } from '../rpc/index.js';
 import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
+import type { CopyDetector } from './copies.js';
 import { CalleeHandshake } from './handshake.js';
-import { type Boot, checkRecipient, foreign, type Hello, readHello, requireLaterBoot } from './hello.js';
+import {
+  type BootHistory,
+  type BootRegistry,
+  checkRecipient,
+  foreign,
+  type Hello,
+  latestBoot,
+  readHello,
+  requireLaterBoot,
+} from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
 /** A gRPC stream that a peer has opened to this node. */
@@ -16,7 +26,7 @@ export class InboundStream {
   readonly key: string;
   private readonly interrupted: Promise<never>;
   private interrupt: (error: unknown) => void = () => undefined;
-  private state: 'greeted' | 'let in' | 'over' = 'greeted';
+  private state: 'greeted' | 'proved' | 'let in' | 'over' = 'greeted';
 
   /** Each link of a peer has at most one stream of each `kind`. */
   constructor(handshake: CalleeHandshake, origin: string, kind: string) {
@@ -36,8 +46,13 @@ export class InboundStream {
     return this.state === 'let in';
   }
 
+  /** Lifts the caller's deadline, because the remaining checks depend on this node. */
+  markProved(): void {
+    if (this.state === 'greeted') this.state = 'proved';
+  }
+
   markAuthenticated(): void {
-    if (this.state === 'greeted') this.state = 'let in';
+    if (this.state === 'proved') this.state = 'let in';
   }
 
   /** Waits until the stream ends or {@link end} is called. Ends it if the caller does not authenticate in time. */
@@ -59,14 +74,6 @@ export class InboundStream {
   }
 }
 
-/** Durably records the latest boot seen of each other node. */
-export interface BootRegistry {
-  /** Returns undefined if no boot of this instance has been seen. */
-  lastBoot(instance: string): Boot | undefined;
-  /** Resolves when the boot is durably recorded. */
-  recordBoot(instance: string, boot: Boot): Promise<void>;
-}
-
 /** The peer-related parts of this node's copy of the cluster state. */
 export interface MembershipView {
   readonly migratedKeys?: MigratedKeys | undefined;
@@ -76,7 +83,7 @@ export interface MembershipView {
   confirmed(): Promise<unknown>;
 }
 
-export interface InboundStreamsOptions {
+export interface InboundStreamsOptions extends BootHistory {
   readonly clusterId: string;
   readonly self: Member;
   readonly key: NodeKey;
@@ -100,6 +107,7 @@ interface Newcomer extends Member {
  */
 export class InboundStreams {
   private readonly options: InboundStreamsOptions;
+  private readonly copies: Pick<CopyDetector, 'requireOriginal'>;
   private readonly streams = new Map<string, InboundStream>();
   private members = new Map<ActorId, Member>();
   private readonly newcomers = new Map<ActorId, Newcomer>();
@@ -107,7 +115,8 @@ export class InboundStreams {
   private readonly former: Set<string>;
   private relayedCount = 0;
 
-  constructor(options: InboundStreamsOptions) {
+  constructor(options: InboundStreamsOptions, copies: Pick<CopyDetector, 'requireOriginal'>) {
+    this.copies = copies;
     this.options = options;
     this.former = new Set(options.former);
   }
@@ -143,24 +152,31 @@ export class InboundStreams {
   /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED if the hello does not match. */
   greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
     const hello = readHello(call);
-    const { clusterId, self, membership, key } = this.options;
+    const { clusterId, self, membership } = this.options;
     checkRecipient(hello, { ...self, clusterId, versions: membership.versions() });
     const kind = isOneOfMany ? `${method}/${++this.relayedCount}` : method;
-    return new InboundStream(new CalleeHandshake(call, hello, key, method, membership.migratedKeys), call.peer, kind);
+    return new InboundStream(
+      new CalleeHandshake(call, hello, this.options, method, membership.migratedKeys),
+      call.peer,
+      kind,
+    );
   }
 
   /**
-   * Authenticates the caller as a member. Throws FOREIGN_NODE if it is not one, REMOVED if it was removed, and
-   * ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a later
-   * rollback of its votes or acknowledgements will be detected.
+   * Authenticates the caller as a member. Throws FOREIGN_NODE if it is not one or is a copy of one, REMOVED if it was
+   * removed, and ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a
+   * later rollback of its votes or acknowledgements will be detected.
    */
-  async authenticate({ handshake }: InboundStream, proof: proto.Proof | undefined): Promise<void> {
+  async authenticate(stream: InboundStream, proof: proto.Proof | undefined): Promise<void> {
+    const { handshake } = stream;
     const { hello } = handshake;
     const { vouchers } = handshake.requireProof(proof);
+    stream.markProved();
     if (this.former.has(hello.instance)) await this.requireRemoval(hello);
+    // This precedes the check for a rollback, because a copy must stop instead of resyncing.
+    await this.copies.requireOriginal(hello);
     this.check(hello, vouchers);
-    const { instance, bootCounter, boots } = hello;
-    await this.options.memory.recordBoot(instance, { bootCounter, bootId: boots.at(-1) ?? '' });
+    await this.options.memory.recordBoot(hello.instance, latestBoot(hello));
     // Check again, because the members may have changed or a later boot of the caller may have connected.
     this.check(hello, vouchers);
   }

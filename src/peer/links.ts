@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import {
   type ActorId,
   assert,
@@ -24,18 +25,18 @@ import {
   proto,
   voucherToProto,
 } from '../wire/index.js';
+import { CopyDetector } from './copies.js';
+import { identify } from './discovery.js';
 import { CallerHandshake, callAfterHandshake } from './handshake.js';
-import type { Hello, LinkKind } from './hello.js';
+import type { Boot, Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
+import { isFatalRejection } from './outbound-streams.js';
 import { maySend, Peer, PeerConnection } from './peer.js';
 import { type LogRejection, PeerServer, type PeerServerOptions, rejectionLogger } from './peer-server.js';
+import { probe } from './probe.js';
 import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
 
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
-  /** The durable count of this node's boots, at least 1. */
-  readonly bootCounter: number;
-  /** The ids of this node's recent boots, the current one last. */
-  readonly boots: readonly string[];
   /** The cluster's members, including this node. */
   readonly members: readonly Member[];
   /** Called when a peer has connected to this node and thereby reported its identity and address. */
@@ -55,15 +56,20 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   private readonly streams: InboundStreams;
   private readonly peers = new Map<ActorId, Peer>();
   private readonly logRefusal: LogRejection;
+  private readonly closing = new AbortController();
   private state: 'new' | 'started' | 'closed' = 'new';
 
   constructor(options: PeerLinksOptions) {
     this.options = options;
-    this.streams = new InboundStreams(options);
+    // Each pending probe listens, and all members may restart at once.
+    setMaxListeners(0, this.closing.signal);
+    const copies = this.copyDetector();
+    this.streams = new InboundStreams(options, copies);
     this.logRefusal = rejectionLogger(options.logger);
     this.server = new PeerServer({
       ...options,
       streams: this.streams,
+      copies,
       logRefusal: this.logRefusal,
       // Messages from a node that has been replaced are never processed.
       acceptanceBy: (caller) => {
@@ -194,6 +200,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   /** Ends all streams and closes all links. Forwarded batches without a response fail with OUTCOME_UNKNOWN. */
   async close(): Promise<void> {
     this.state = 'closed';
+    this.closing.abort();
     for (const peer of this.peers.values()) peer.close();
     this.peers.clear();
     this.server.close();
@@ -281,7 +288,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
         events.onLink(actor, state);
       },
       onFailure: (failure, address) => {
-        if (failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED') onFatal(failure);
+        if (failure !== undefined && isFatalRejection(failure)) onFatal(failure);
         if (failure !== undefined && this.logRefusal(`actor ${actor} at ${address} rejected this node`, failure))
           return;
         const reason = failure?.message ?? 'no answer';
@@ -290,12 +297,36 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     });
   }
 
+  private copyDetector(): CopyDetector {
+    const { self, bootCounter, boots, memory, key, membership, security } = this.options;
+    const credentials = { key, migratedKeys: membership.migratedKeys, security, signal: this.closing.signal };
+    return new CopyDetector({
+      self,
+      history: { bootCounter, boots },
+      memory,
+      peers: () => [...this.peers.values()].map(({ member }) => this.located(member)),
+      linkedAddress: (node) => this.peerAt(node)?.control.address,
+      probe: (member) => probe(member.address, this.helloTo(member, 'control'), credentials),
+      advertisedBy: async ({ address }) => (await identify(address, self, security)).address,
+    });
+  }
+
+  private seenBoots(): Map<string, Boot> {
+    const seen = new Map<string, Boot>();
+    for (const { member } of this.peers.values()) {
+      const boot = this.options.memory.lastBoot(member.instance);
+      if (boot !== undefined && boot.bootCounter > 0) seen.set(member.instance, boot);
+    }
+    return seen;
+  }
+
   private ownVouchers(): proto.Voucher[] {
     return this.options.membership.vouchers().map(voucherToProto);
   }
 
   private helloTo(wanted: Member, link: LinkKind): Hello {
     const { clusterId, self, bootCounter, boots, membership } = this.options;
-    return { clusterId, ...self, bootCounter, boots, versions: membership.versions(), link, wanted };
+    const seenBoots = this.seenBoots();
+    return { clusterId, ...self, bootCounter, boots, seenBoots, versions: membership.versions(), link, wanted };
   }
 }

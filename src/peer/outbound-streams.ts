@@ -29,6 +29,7 @@ import {
   proto,
   stampToProto,
 } from '../wire/index.js';
+import { isCopyError } from './copies.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
@@ -281,12 +282,17 @@ function connectionTo(
   return new RpcClient(proto.PeerServiceDefinition, address, { ...bounds, security });
 }
 
+/** Whether a peer's rejection ends this node's participation in the cluster. */
+export function isFatalRejection(failure: FlotillaError): boolean {
+  return failure.code === 'ROLLED_BACK' || failure.code === 'REMOVED' || isCopyError(failure);
+}
+
 /**
  * Downgrades a fatal error from a peer that has not proved its identity. An unauthenticated node must not be able to
  * make this node quarantine its data or leave the cluster.
  */
 function unproved(failure: FlotillaError | undefined): FlotillaError | undefined {
-  return failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED'
+  return failure !== undefined && isFatalRejection(failure)
     ? foreign(`the remote node failed to prove its identity and reported: ${failure.message}`)
     : failure;
 }

@@ -18,6 +18,7 @@ import {
   stampFromPeer,
   voucherToProto,
 } from '../wire/index.js';
+import type { CopyDetector } from './copies.js';
 import { memberToProto, requireReachable } from './discovery.js';
 import type { Founded } from './founding.js';
 import { type CalleeHandshake, firstRequestOf } from './handshake.js';
@@ -36,8 +37,8 @@ export interface PeerServerOptions {
    */
   readonly checkBody: (body: PackedBody) => Promise<void> | void;
   /**
-   * Called on a fatal error: a peer sent data that needs a newer version, or reported that this node was rolled back or
-   * removed.
+   * Called on a fatal error: a peer sent data that needs a newer version, or reported that this node was rolled back,
+   * was removed or is a copy.
    */
   readonly onFatal: (error: FlotillaError) => void;
   readonly logger: Logger;
@@ -49,6 +50,7 @@ type ForwardOutcome = NonNullable<proto.ForwardResponse['outcome']>;
 
 interface PeerServerParts extends PeerServerOptions {
   readonly streams: InboundStreams;
+  readonly copies: CopyDetector;
   readonly logRefusal: LogRejection;
   /** Returns undefined if the caller has accepted this node's hello, or a promise to await. See `Peer.acceptance`. */
   acceptanceBy(caller: Hello): Promise<void> | undefined;
@@ -220,6 +222,7 @@ export class PeerServer {
       const { actor, instance, address } = handshake.hello;
       handshake.requireProof(request.proof);
       const predecessor = predecessorIn(request, handshake);
+      if (predecessor !== undefined) await this.options.copies.requireStopped(predecessor);
       await requireReachable({ actor, instance, address }, self, this.options.security);
       return await addMember({ actor, instance, address }, predecessor);
     });

@@ -96,6 +96,11 @@ export class PeerConnection {
     return this.state === 'open' ? this.attempt?.streams : undefined;
   }
 
+  /** Undefined unless the connection is open. */
+  get address(): string | undefined {
+    return this.state === 'open' ? this.attempt?.address : undefined;
+  }
+
   /** Dials immediately instead of waiting for the backoff, because the peer appears to be up. */
   dialNow(): void {
     if (this.ended || this.attempt !== undefined) return;

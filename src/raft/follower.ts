@@ -1,4 +1,4 @@
-import { type ActorId, assert, type LogIndex, logIndex, term } from '../base/index.js';
+import { type ActorId, assert, FlotillaError, type LogIndex, logIndex, term } from '../base/index.js';
 import type { IndexedConfiguration } from './configuration.js';
 import { acceptedEntries, reportedPressure } from './disk-pressure.js';
 import type { Append, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
@@ -98,6 +98,7 @@ export function installSnapshot(server: ServerState, begin: TermStart, configura
   server.matchedIndex = begin.index;
 }
 
+/** Throws ROLLED_BACK if the heartbeat proves that this server has lost entries. It must not be used afterwards. */
 export function handleHeartbeat(server: ServerState, from: ActorId, message: Heartbeat): void {
   // The heartbeat may have been delayed, so a quiesced leader must be notified that this server has woken.
   const wasQuiesced = isQuiesced(server);
@@ -109,10 +110,12 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
     : message.commitIndex;
   // The leader sends only indexes that this server has acknowledged. If one is missing, acknowledged data was lost and
   // this server's votes cannot be trusted.
-  assert(
-    commitIndex <= server.log.lastIndex,
-    `entry ${commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}`,
-  );
+  if (commitIndex > server.log.lastIndex)
+    throw new FlotillaError(
+      'ROLLED_BACK',
+      `entry ${commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}: this node's disk was ` +
+        'rolled back, for example to a volume snapshot, so it must resync from its peers',
+    );
   advanceCommit(server, commitIndex);
   const quiesced = agreesToQuiesce(server, from, message);
   if (message.round > 0 || wasQuiesced)

@@ -24,6 +24,7 @@ describe('configuration: defaults', () => {
       console: true,
       measuredStreams: 100,
       corsOrigins: [],
+      webhooks: true,
       webhookNetworks: [],
       peerAddresses: [],
       electionTimeoutMs: 1000,

@@ -378,6 +378,6 @@ test('throws on a second leader in one term, or on a leader that contradicts the
   assert.throws(
     () =>
       cluster.inject(1, 3, { type: 'heartbeat', term: term(1), commitIndex: logIndex(9), round: 1, quiesce: false }),
-    /acknowledged here/,
+    { code: 'ROLLED_BACK', message: /entry 9 was acknowledged here/ },
   );
 });

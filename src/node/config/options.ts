@@ -92,6 +92,7 @@ export const SERVER_OPTIONS = {
     group: 'Network',
     summary: 'allow webhooks to reach this private network, such as 10.0.0.0/8; repeatable',
   },
+  'no-webhooks': { group: 'Network', summary: 'send no webhook requests, for example from a copy of production data' },
   'actor-id': {
     short: 'A',
     argument: 'ID',

@@ -35,6 +35,8 @@ export interface ServerConfig {
   readonly measuredStreams: number;
   /** Allowed CORS origins, such as https://shop.example. */
   readonly corsOrigins: readonly string[];
+  /** Delivers the webhooks of the streams that this node leads. */
+  readonly webhooks: boolean;
   /** Networks that webhooks may reach in addition to public addresses. */
   readonly webhookNetworks: readonly Network[];
   /** Distinct HOST:PORT addresses, which may include this node's own. */

@@ -3,8 +3,15 @@ import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/strea
 import type { Stream } from '../../stream/index.js';
 
 /** Checks the consumer groups, webhooks and schedule of a stream that this node leads. */
-export async function checkConsumers(name: string, stream: Stream, stalledAfterMs: number): Promise<Finding[]> {
-  const checks = stream.state.groups.all().map((group) => checkGroup(name, stream, group, stalledAfterMs));
+export async function checkConsumers(
+  name: string,
+  stream: Stream,
+  stalledAfterMs: number,
+  sendsWebhooks: boolean,
+): Promise<Finding[]> {
+  const checks = stream.state.groups
+    .all()
+    .map((group) => checkGroup(name, stream, group, stalledAfterMs, sendsWebhooks));
   return [...(await Promise.all(checks)).flat(), ...checkSchedule(name, stream)];
 }
 
@@ -22,6 +29,7 @@ async function checkGroup(
   { consumers, group: { incarnation } }: Stream,
   group: ConsumerGroup,
   stalledAfterMs: number,
+  sendsWebhooks: boolean,
 ): Promise<Finding[]> {
   const { name, webhook, settings } = group;
   const { backlog, backlogAgeMs, members, parked, declined } = await consumers.count(group, LIMITS.backlogScrapeMs);
@@ -36,7 +44,12 @@ async function checkGroup(
   const failure = lastFailureOf(group);
   const failing = failingCountOf(group);
   const allowedMs = stalledAfterMs + (members.length > 0 ? settings.ackTimeoutMs : 0);
-  if (failure !== undefined && backlog + parked > 0) {
+  if (webhook !== undefined && !isPaused && !sendsWebhooks) {
+    add(
+      `is not delivering, because the stream's leader runs with --no-webhooks; its backlog is ${backlog}`,
+      'webhook show',
+    );
+  } else if (failure !== undefined && backlog + parked > 0) {
     add(`${isPaused ? 'is paused' : 'is failing'} with a backlog of ${backlog}: ${failure}`, 'webhook attempts');
   } else if (failing > 0) {
     add(`has ${countText(failing, 'failing event')}`, 'group jobs list');

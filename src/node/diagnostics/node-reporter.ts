@@ -34,7 +34,10 @@ export class NodeReporter {
   async report(stalledAfterMs: number): Promise<NodeReport> {
     const { config, directory, versions = SUPPORTED_VERSIONS } = this.parts;
     const member = this.node.member();
-    const [ofNode, ofStreams] = await Promise.all([this.checkNode(member), checkStreams(member, stalledAfterMs)]);
+    const [ofNode, ofStreams] = await Promise.all([
+      this.checkNode(member),
+      checkStreams(member, stalledAfterMs, config.webhooks),
+    ]);
     const groups = member?.replication.groups;
     return {
       actorId: config.actor,
@@ -111,13 +114,20 @@ function* checkIndexes({ replication: { cluster, streams } }: ClusterMember): Ge
   }
 }
 
-async function checkStreams(member: ClusterMember | undefined, stalledAfterMs: number): Promise<Finding[]> {
+async function checkStreams(
+  member: ClusterMember | undefined,
+  stalledAfterMs: number,
+  sendsWebhooks: boolean,
+): Promise<Finding[]> {
   if (member === undefined) return [];
   const { cluster, streams } = member.replication;
   const checks = cluster.state.streams.flatMap(({ name, group }) => {
     const stream = streams.get(group);
     if (stream?.group.role !== 'leader') return [];
-    return [checkConsumers(name, stream, stalledAfterMs), checkProjections(name, stream, stalledAfterMs)];
+    return [
+      checkConsumers(name, stream, stalledAfterMs, sendsWebhooks),
+      checkProjections(name, stream, stalledAfterMs),
+    ];
   });
   const purges = cluster.state.streams.flatMap(({ name, group }) => checkPurge(name, streams.get(group)));
   return [...(await Promise.all(checks)).flat(), ...purges];

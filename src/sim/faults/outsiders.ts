@@ -62,14 +62,19 @@ export class Outsiders {
   private async isAuthenticated(target: SimulatedHost, victim: SimulatedHost): Promise<boolean> {
     const key = NodeKey.generate();
     const self = { ...memberOf(target.actor), instance: key.instance };
-    const streams = new InboundStreams({
-      clusterId: CLUSTER_ID,
-      self,
-      key,
-      membership: { versions: () => SUPPORTED_VERSIONS, vouchers: () => [], confirmed: async () => undefined },
-      former: [],
-      memory: { lastBoot: () => undefined, recordBoot: async () => undefined },
-    });
+    const streams = new InboundStreams(
+      {
+        clusterId: CLUSTER_ID,
+        self,
+        key,
+        membership: { versions: () => SUPPORTED_VERSIONS, vouchers: () => [], confirmed: async () => undefined },
+        bootCounter: 1,
+        boots: ['0'.repeat(16)],
+        former: [],
+        memory: { lastBoot: () => undefined, recordBoot: async () => undefined },
+      },
+      { requireOriginal: async () => undefined },
+    );
     streams.setMembers([...this.cluster.hosts.keys()].map(memberOf));
     const hello = {
       ...memberOf(victim.actor),

@@ -47,7 +47,11 @@ export class Webhooks {
   /** Sends a test event that is not part of the stream. Nothing is recorded. */
   async try(webhook: Webhook, event: EventJson): Promise<WebhookAttempt> {
     const { webhooks: transport, clock } = this.options;
-    if (transport === undefined) throw new FlotillaError('NOT_READY', 'webhook delivery is disabled on this node');
+    if (transport === undefined)
+      throw new FlotillaError(
+        'INVALID_ARGUMENT',
+        "nothing was sent, because the stream's leader runs with --no-webhooks; restart it without that option",
+      );
     const request = { webhook, event, source: this.source };
     return (await attemptDelivery({ transport, clock }, request, 1, new AbortController().signal)).attempt;
   }

@@ -60,6 +60,7 @@ const config: ServerConfig = {
   console: true,
   measuredStreams: 100,
   corsOrigins: [],
+  webhooks: true,
   webhookNetworks: [],
   peerAddresses: [],
   electionTimeoutMs: 1000,

@@ -1,0 +1,178 @@
+/** Starts nodes on snapshots of running members, as for staging or after the restore of a virtual machine. */
+import assert from 'node:assert/strict';
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { afterwards, copyOf, scratchDirectory } from '../../storage/fixture.js';
+import { type Cluster, withCluster, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { ClusterNode } from '../../support/processes/cluster-node.js';
+import { flotilla } from '../../support/processes/command-process.js';
+import { freePorts } from '../../support/processes/free-ports.js';
+import { until } from '../../support/until.js';
+import { releaseBuild } from '../compat/release-build.js';
+
+const pathOf = (dataDir: string, { actor }: ClusterNode): string => join(dataDir, `node-${actor}`);
+const hasResynced = (cluster: Cluster, node: ClusterNode): boolean =>
+  readdirSync(pathOf(cluster.dataDir, node)).some((name) => name.startsWith('damaged-'));
+
+interface Copies {
+  readonly dataDir: string;
+  readonly nodes: readonly [ClusterNode, ...ClusterNode[]];
+}
+
+/** Prepares stopped nodes on snapshots of `originals`, with other ports and only each other as peers. */
+async function copiesOf(
+  context: TestContext,
+  cluster: Cluster,
+  originals: readonly ClusterNode[],
+  args: readonly string[] = [],
+): Promise<Copies> {
+  const dataDir = await scratchDirectory(context);
+  const ports = await freePorts(originals.length);
+  for (const node of originals)
+    cpSync(await copyOf(context, pathOf(cluster.dataDir, node)), pathOf(dataDir, node), { recursive: true });
+  const [first, ...others] = originals.map(({ actor, keys }, index) => {
+    const port = ports[index] ?? 0;
+    const peers = ports.filter((other) => other !== port).map((other) => `127.0.0.1:${other}`);
+    const node = new ClusterNode({ actor, keys, port, peers, args, dataDir, logPath: join(dataDir, `${actor}.log`) });
+    afterwards(context, () => node.close());
+    return node;
+  });
+  assert.ok(first !== undefined);
+  return { dataDir, nodes: [first, ...others] };
+}
+
+async function assertStopsAsCopy(copy: ClusterNode): Promise<void> {
+  rmSync(copy.logPath, { force: true });
+  copy.start();
+  const exit = await until('the copy stops', () => copy.exit, { state: () => copy.lastLogLines() });
+  assert.equal(exit.code, 1);
+  assert.match(readFileSync(copy.logPath, 'utf8'), /is a copy.*flotilla cluster recover/);
+}
+
+async function assertUnharmed(cluster: Cluster): Promise<void> {
+  await cluster.ready(cluster.nodes);
+  for (const node of cluster.nodes) assert.equal(hasResynced(cluster, node), false);
+}
+
+async function produce(cluster: Cluster, count: number): Promise<void> {
+  const client = cluster.client();
+  for (let sent = 0; sent < count; sent++) await client.produce({ namespace: '/n', data: 'event' });
+}
+
+function restore(cluster: Cluster, node: ClusterNode, snapshot: string): void {
+  rmSync(pathOf(cluster.dataDir, node), { recursive: true });
+  cpSync(snapshot, pathOf(cluster.dataDir, node), { recursive: true });
+}
+
+for (const isSecure of [false, true]) {
+  test(
+    `copies of all members of ${isSecure ? 'a secured' : 'an unsecured'} cluster stop, even while an original restarts`,
+    withEmbeddedCluster({ isSecure }, async (cluster, context) => {
+      const { nodes } = await copiesOf(context, cluster, cluster.nodes);
+      await Promise.all(nodes.map(assertStopsAsCopy));
+      await assertUnharmed(cluster);
+      await cluster.node(1).kill('SIGTERM');
+      await assertStopsAsCopy(nodes[0]);
+      await cluster.start();
+      await assertUnharmed(cluster);
+    }),
+  );
+}
+
+test(
+  "a copy that advertises its original's address stops, and becomes a separate cluster through recovery",
+  withEmbeddedCluster({}, async (cluster, context) => {
+    await produce(cluster, 3);
+    const events = await cluster.equalDumps();
+    const original = cluster.node(1);
+    const args = ['--advertise', original.address];
+    const { dataDir, nodes } = await copiesOf(context, cluster, [original], args);
+    await assertStopsAsCopy(nodes[0]);
+
+    const recovery = await flotilla(['cluster', 'recover', '-d', dataDir, '-A', '1', '--yes-lose-events']);
+    assert.equal(recovery.code, 0, recovery.stderr);
+    args.splice(0, 2, '--no-webhooks');
+    nodes[0].start();
+    await cluster.ready(nodes);
+    await produce(cluster, 1);
+    assert.deepEqual(await nodes[0].dump(), events);
+    assert.match((await nodes[0].http('/readyz'))?.text ?? '', /--no-webhooks/);
+    await assertUnharmed(cluster);
+  }),
+);
+
+test(
+  'incomplete copies do not resync in the place of their originals',
+  withEmbeddedCluster({}, async (cluster, context) => {
+    const { dataDir, nodes } = await copiesOf(context, cluster, cluster.nodes);
+    for (const node of nodes) {
+      rmSync(join(pathOf(dataDir, node), 'groups'), { recursive: true });
+      // Without this file, a copy learns its original's address only from the other members.
+      if (node.actor > 1) rmSync(join(pathOf(dataDir, node), 'known-members'));
+      await assertStopsAsCopy(node);
+    }
+    await assertUnharmed(cluster);
+  }),
+);
+
+test(
+  'members of release 0.3.0 are safe from a newer copy, and newer members refuse a copy that runs 0.3.0',
+  withCluster({ nodes: 2 }, async (cluster, context) => {
+    const released = [join(await releaseBuild('1e824f7'), 'dist/bin/main.js')];
+    const old = cluster.node(1);
+    old.program = released;
+    await cluster.start();
+    // The only peer of node 2 runs 0.3.0, and would accept its copy.
+    const { nodes } = await copiesOf(context, cluster, cluster.nodes);
+    await Promise.all(nodes.map(assertStopsAsCopy));
+
+    const [oldCopy] = (await copiesOf(context, cluster, [old])).nodes;
+    oldCopy.program = released;
+    oldCopy.start();
+    await until('the copy logs its refusal', () => /is a copy/.test(readFileSync(oldCopy.logPath, 'utf8')));
+    await old.kill();
+    await cluster.start();
+    await produce(cluster, 1);
+    await assertUnharmed(cluster);
+    assert.equal((await oldCopy.readiness())?.status, 503);
+  }),
+);
+
+test(
+  'a follower that is restored from a snapshot of its last run resyncs',
+  withEmbeddedCluster({ args: ['--election-timeout', '3s'] }, async (cluster, context) => {
+    const [follower] = await cluster.followers();
+    assert.ok(follower !== undefined);
+    const snapshot = await copyOf(context, pathOf(cluster.dataDir, follower));
+    await produce(cluster, 20);
+    const events = await cluster.equalDumps();
+    await follower.kill('SIGTERM');
+    restore(cluster, follower, snapshot);
+    follower.start();
+    await until('it resyncs or stops', () => hasResynced(cluster, follower) || !follower.running);
+    await cluster.ready(cluster.nodes);
+    assert.deepEqual(await cluster.equalDumps(), events);
+  }),
+);
+
+test(
+  'if a restored follower forms a majority without acknowledged events, the old leader keeps and reports them',
+  withReadyCluster({}, async (cluster, context) => {
+    const leader = await cluster.leader();
+    const [restored, behind] = await cluster.followers();
+    assert.ok(restored !== undefined && behind !== undefined);
+    const snapshot = await copyOf(context, pathOf(cluster.dataDir, restored));
+    await behind.kill();
+    await produce(cluster, 20);
+    await Promise.all([leader.kill(), restored.kill()]);
+    restore(cluster, restored, snapshot);
+    restored.start();
+    behind.start();
+    await cluster.ready();
+    leader.start();
+    await until('it reports the loss', async () =>
+      /"default" has diverged/.test(String((await leader.readiness())?.reasons)),
+    );
+  }),
+);
