@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../../src/base/index.js';
-import type { AccountInfo, Permission } from '../../src/client/index.js';
+import type { AccountInfo, Grant, Permission } from '../../src/client/index.js';
 import { checkAccountName, checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
@@ -36,13 +36,15 @@ export function rateLimitsOf(settings: Settings): readonly string[] {
   return given;
 }
 
-export function permissionOf(settings: Settings): Permission {
+export function permissionOf(settings: Settings): Grant {
   if (!settings.isGiven('allow')) settings.missing('allow');
+  const actions = actionsOf(settings);
+  const [streams, namespaces, groups] = [streamsOf(settings), settings.list('namespace'), groupsOf(settings)];
   return {
-    actions: actionsOf(settings),
-    streams: streamsOf(settings),
-    namespaces: settings.list('namespace') ?? [],
-    groups: groupsOf(settings),
+    actions,
+    ...(streams.length > 0 && { streams }),
+    ...(namespaces && { namespaces }),
+    ...(groups.length > 0 && { groups }),
   };
 }
 

@@ -41,7 +41,7 @@ function createCommand(): Command {
     const lifetimeMs = settings.parsed('expires-in', durationOf);
     const password = user === undefined ? undefined : await passwordOf(settings);
     const created = await withReader(settings, ({ access }) =>
-      access.createToken({ user, password, permissions, lifetimeMs }),
+      access.createToken({ ...(user && { user, password }), ...(permissions && { permissions }), lifetimeMs }),
     );
     await printResult(settings.flag('json') ? created : `${created.token}\n`);
   });

@@ -1,13 +1,13 @@
 import { Command } from 'commander';
 import { FlotillaError } from '../../src/base/index.js';
-import type { Erasure, ErasureSelector, FlotillaClient, ReplicaPurge } from '../../src/client/index.js';
-import { parseEventId } from '../../src/event/index.js';
+import type { Erasure, FlotillaClient, ReplicaPurge } from '../../src/client/index.js';
+import type { BackupErasureOptions } from '../../src/offline/index.js';
 import { collect } from '../command-word.js';
 import { confirm } from '../io/confirm.js';
-import { tagsOf, warnOfList } from '../io/filter-options.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, pathOf, Settings, withClient, withReader } from '../io/options.js';
 import { EXIT, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
+import { type Selector, selectorOf, warnOfParents } from './erasure-selector.js';
 
 const HELP = `Permanently erases the selected events, with their parked, dead and due copies. They are
 hidden at once, and each replica then removes them from its files. An event must match
@@ -16,7 +16,7 @@ every kind of option. Asks for confirmation on a terminal, and otherwise require
 Examples:
   $ flotilla erase --tag customer:7 --dry-run
   $ flotilla erase --tag customer:7 --reason 'request 481' --yes --wait
-  $ flotilla erase -n '/customers/7/**'
+  $ flotilla erase --subtree /customers/7 --max-events 100
   $ flotilla erase --id 481.2 --yes
   $ flotilla erase --tag customer:7 --backup /backups/default --yes`;
 
@@ -34,9 +34,11 @@ interface Counts {
 export function eraseCommand(): Command {
   const command = clientCommand('erase', 'permanently erase events', HELP)
     .option('-n, --namespace <glob>', 'erase matching namespaces; repeatable', collect)
+    .option('--subtree <namespace>', 'erase this namespace and everything below it; repeatable, adds to -n', collect)
     .option('--tag <tag>', 'erase events that have this tag; repeat it to require several', collect)
     .option('--type <type>', 'erase events of this type; repeatable', collect)
     .option('--id <id>', 'erase the event with this id; repeatable', collect)
+    .option('--max-events <number>', 'erase nothing, and exit with 5, if more events match')
     .option('--reason <text>', 'record why; it is stored and logged, so leave out personal data')
     .option('--backup <dir>', 'erase from one stream of this backup instead of from the cluster')
     .option('--dry-run', 'only count the events')
@@ -46,7 +48,7 @@ export function eraseCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const selector = await selectorOf(settings);
-    const directory = settings.text('backup');
+    const directory = pathOf(settings, 'backup');
     for (const name of ['wait', 'reason'])
       if (directory !== undefined && settings.isFlagGiven(name))
         settings.reject(name, 'cannot be combined with --backup');
@@ -59,23 +61,16 @@ export function eraseCommand(): Command {
   });
 }
 
-type Selector = Record<'glob' | 'tags' | 'types' | 'ids', readonly string[] | undefined>;
-
-async function selectorOf(settings: Settings): Promise<Selector> {
-  const { compileFilter } = await import('../../src/wire/index.js');
-  const [glob, types, ids] = ['namespace', 'type', 'id'].map((name) => settings.list(name));
-  const tags = tagsOf(settings, 'tag');
-  if ([glob, tags, types, ids].every((values) => values === undefined))
-    settings.fail('specify the events to erase with -n, --tag, --type or --id');
-  settings.checked('namespace', () => compileFilter({ globs: glob }));
-  for (const id of ids ?? []) settings.checked('id', () => parseEventId(id, 'id'));
-  for (const text of glob ?? []) warnOfList(text);
-  return { glob, tags, types, ids };
+function maxEventsOf(settings: Settings): number | undefined {
+  return settings.integer('max-events', 0, Number.MAX_SAFE_INTEGER);
 }
 
-async function eraseLive(settings: Settings, client: FlotillaClient, selector: ErasureSelector): Promise<void> {
-  if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true })))) return;
-  const erasure = await withProgress('erasing', () => client.erase(selector, { reason: settings.text('reason') }));
+async function eraseLive(settings: Settings, client: FlotillaClient, selector: Selector): Promise<void> {
+  const maxEvents = maxEventsOf(settings);
+  await warnOfParents(selector, (parents) => client.erase(parents, { dryRun: true }));
+  if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true, maxEvents })))) return;
+  const reason = settings.text('reason');
+  const erasure = await withProgress('erasing', () => client.erase(selector, { reason, maxEvents }));
   const [isJson, waits] = [settings.flag('json'), settings.flag('wait')];
   const outcome = isEmpty(erasure) ? 'matched no events' : `has hidden ${countText(erasure)}`;
   if (!isJson) await printResult(`Erasure ${erasure.id} ${outcome}\n`);
@@ -87,13 +82,16 @@ async function eraseLive(settings: Settings, client: FlotillaClient, selector: E
     await printResult(waits ? 'Every replica has purged them\n' : 'Follow the purge with "flotilla erasures list"\n');
 }
 
-async function eraseBackup(
-  settings: Settings,
-  directory: string,
-  { glob: globs, ids, ...rest }: Selector,
-): Promise<void> {
+async function eraseBackup(settings: Settings, directory: string, selector: Selector): Promise<void> {
   const { eraseInBackup } = await import('../../src/offline/index.js');
-  const options = { directory, stream: settings.text('stream'), ids, filter: { globs, ...rest } };
+  const optionsOf = ({ glob: globs, subtree: subtrees, ids, ...rest }: Selector): BackupErasureOptions => ({
+    directory,
+    stream: settings.text('stream'),
+    filter: { ...(globs && { globs }), ...(subtrees && { subtrees }), ...rest },
+    ...(ids && { ids }),
+  });
+  const options = { maxEvents: maxEventsOf(settings), ...optionsOf(selector) };
+  await warnOfParents(selector, (parents) => eraseInBackup({ dryRun: true, ...optionsOf(parents) }));
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);

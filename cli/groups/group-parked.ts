@@ -115,5 +115,5 @@ async function selectionOf(settings: Settings, name: string): Promise<ParkedOpti
   // Imported lazily, like the client, because loading it is slow.
   const { compileFilter } = await import('../../src/wire/index.js');
   settings.checked('glob', () => compileFilter({ globs: glob }));
-  return { glob, limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
+  return { ...(glob && { glob }), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
 }

@@ -250,6 +250,10 @@ export const ERROR_REASONS = {
     code: 'CONDITION_FAILED',
     meaning: 'Events were erased after the read that the append is based on. Read again from the start.',
   },
+  TOO_MANY_EVENTS: {
+    code: 'CONDITION_FAILED',
+    meaning: 'More events match an erasure than its `maxEvents` allows. Nothing was erased.',
+  },
   ALREADY_CANCELLED: {
     code: 'NOT_FOUND',
     meaning: 'The scheduled event was cancelled before, and will not be delivered.',

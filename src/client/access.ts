@@ -1,4 +1,4 @@
-import type { Action, Permission, Role } from '../base/index.js';
+import type { Permission } from '../base/index.js';
 import {
   checkRange,
   credentialProblem,
@@ -8,6 +8,7 @@ import {
   LIMITS,
   namesGroups,
 } from '../base/index.js';
+import { checkTokenLimits } from '../event/index.js';
 import { OPERATIONS, requirementOf } from '../operations/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
@@ -15,15 +16,14 @@ import { checkOptions, checkText, checkTexts, wordOf } from './arguments.js';
 import { callWithRetry, unsupported } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { type Grant, permissionsOf, tokenPermissionsOf } from './grants.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
+import { markReturned } from './returned-lists.js';
 
 const ACCESS = proto.AccessServiceDefinition;
 
-/** A permission to grant. Omitted fields impose no restriction. */
-export interface Grant extends Partial<Omit<Permission, 'actions'>> {
-  readonly actions: readonly (Action | Role)[];
-}
+export type { Grant };
 
 /** An API key or a user, without its secret. */
 export interface AccountInfo {
@@ -85,7 +85,7 @@ export interface TokenOptions extends CallOptions {
   /** The user to log in. If omitted, the token derives from this client's API key or token. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** A subset of the owner's permissions. Default: all of them. */
+  /** A subset of the owner's permissions. Omit the key for all of them; `undefined` is refused. */
   readonly permissions?: readonly Grant[] | undefined;
   /** Default: the node's `--max-token-age`, which defaults to one day. */
   readonly lifetimeMs?: number | undefined;
@@ -117,21 +117,22 @@ export interface AccessOptions {
   readonly identity?: Identity | undefined;
 }
 
-const checkGrant = optionsCheck<Grant>({ actions: 'any', streams: 'any', namespaces: 'any', groups: 'any' });
-
 const checkAccount = optionsCheck<AccountOptions>({ rateLimits: 'any', signal: 'signal' });
 
 const checkRotation = optionsCheck<RotationOptions>({ overlapMs: 'any', signal: 'signal' });
 
 const checkChange = optionsCheck<ChangeOptions>({ user: 'string', signal: 'signal' });
 
-const checkToken = optionsCheck<TokenOptions>({
-  user: 'string',
-  password: 'string',
-  permissions: 'any',
-  lifetimeMs: 'number',
-  signal: 'signal',
-});
+const checkToken = optionsCheck<TokenOptions>(
+  {
+    user: 'string',
+    password: 'string',
+    permissions: 'any',
+    lifetimeMs: 'number',
+    signal: 'signal',
+  },
+  { refused: /^(?:action|allow|grant|role|scope)s?$/i },
+);
 
 /** Builds the TLS and credential settings. Throws INVALID_ARGUMENT naming the invalid option. */
 export function securityOf(options: AccessOptions): ChannelSecurity {
@@ -165,7 +166,7 @@ export class Access {
   async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, permissions: checked(permissions), rateLimits };
+    const request = { name, permissions: permissionsOf(permissions), rateLimits };
     const asking = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, asking);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
@@ -223,7 +224,7 @@ export class Access {
     checkText(name, 'name');
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, password, permissions: checked(permissions), rateLimits };
+    const request = { name, password, permissions: permissionsOf(permissions), rateLimits };
     const asking = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, asking);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
@@ -281,11 +282,16 @@ export class Access {
    */
   async createToken(options: TokenOptions = {}): Promise<NewToken> {
     checkToken(options);
-    // The protocol treats an empty permission list and a lifetime of 0 as unrestricted, so reject them here.
-    if (options.permissions?.length === 0) throw invalidArgument('permissions: is empty; omit it to grant all of them');
+    checkTokenLimits(options);
+    // The protocol treats a lifetime of 0 as unrestricted, so reject it here.
     if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
-    const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
-    const request = { user, password, permissions: checked(permissions), lifetimeMs };
+    const { user = '', password = '', permissions, lifetimeMs = 0 } = options;
+    const request = {
+      user,
+      password,
+      permissions: permissions === undefined ? [] : tokenPermissionsOf(permissions),
+      lifetimeMs,
+    };
     // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to
     // verify a password.
     const answer = await callWithRetry(this.context, ACCESS, 'createToken', request, {
@@ -331,23 +337,10 @@ function rateLimitsOf(options: AccountOptions): string[] {
   return [...rateLimits];
 }
 
-/** Validates and converts permissions, since untyped callers can pass anything. */
-function checked(permissions: readonly Grant[]): proto.Permission[] {
-  if (!Array.isArray(permissions)) throw invalidArgument('permissions: is not a list');
-  return permissions.map((permission: unknown, at) => {
-    const field = `permissions[${at}]`;
-    if (typeof permission !== 'object' || permission === null) throw invalidArgument(`${field}: is not an object`);
-    checkGrant(permission, field);
-    const { actions, streams = [], namespaces = [], groups = [] } = permission as Grant;
-    for (const [name, texts] of Object.entries({ actions, streams, namespaces, groups }))
-      checkTexts(texts, `${field}.${name}`);
-    return { actions: [...actions], streams: [...streams], namespaces: [...namespaces], groups: [...groups] };
-  });
-}
-
 function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
   if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
   const { name, permissions, rateLimits, createdMs } = account;
+  for (const { streams, namespaces } of permissions) markReturned(streams, namespaces);
   return { name, permissions: permissions.map(knownPermission), rateLimits, createdMs };
 }
 

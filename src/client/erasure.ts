@@ -1,15 +1,28 @@
 import { CounterSet, invalidArgument, LIMITS, present } from '../base/index.js';
-import { requiredTextsFrom } from '../event/index.js';
-import { compileErasureSelector, proto } from '../wire/index.js';
+import {
+  checkList,
+  checkRestriction,
+  checkSelection,
+  itemsWith,
+  optionOfType,
+  orSingle,
+  type TermChecks,
+} from '../event/index.js';
+import { ERASURE_LIMIT } from '../operations/index.js';
+import { compileErasureSelector, ERASURE_CHECKS, proto } from '../wire/index.js';
+import { whenActive } from './connection/active-version.js';
 import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
-import { type CallOptions, pause, signalOf, throwIfAborted } from './connection/signals.js';
+import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
-import { FILTER_KINDS, type FilterOptions, filterOf } from './read/filter-options.js';
+import { type FilterOptions, filterOf } from './read/filter-options.js';
 
 const ERASURE = proto.ErasureServiceDefinition;
 
-/** Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. */
+/**
+ * Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. A key
+ * whose value is undefined or empty is refused, because ignoring it would erase more.
+ */
 export interface ErasureSelector extends FilterOptions {
   /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
   readonly ids?: readonly string[] | undefined;
@@ -18,6 +31,11 @@ export interface ErasureSelector extends FilterOptions {
 export interface EraseOptions extends CallOptions {
   /** Only count the events. */
   readonly dryRun?: boolean | undefined;
+  /**
+   * If more events match, not counting their copies, the call erases nothing and rejects with CONDITION_FAILED. This
+   * also applies to a dry run. Every node must run 0.4.0 or later.
+   */
+  readonly maxEvents?: number | undefined;
   /** Stored with the erasure and logged, so it must not hold personal data. At most 1,024 bytes. */
   readonly reason?: string | undefined;
 }
@@ -38,10 +56,20 @@ export interface PurgedOptions extends CallOptions {
   readonly onProgress?: ((replicas: readonly ReplicaPurge[]) => void) | undefined;
 }
 
-/** Any unknown key is refused, because ignoring it would erase more than the caller intended. */
-const checkSelector = optionsCheck<ErasureSelector>({ ids: 'any', ...FILTER_KINDS }, { refused: /(?:)/ });
+const TERM = orSingle(checkRestriction);
+const ITEM_CHECKS = { glob: TERM, subtree: TERM, templates: TERM, types: TERM, tags: TERM };
+const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
+  ids: TERM,
+  ...ITEM_CHECKS,
+  anyOf: itemsWith({ ...ITEM_CHECKS, globs: TERM, subtrees: TERM }),
+  type: TERM,
+  where: TERM,
+  exclude: orSingle(checkList),
+  ignoreCase: optionOfType('boolean'),
+};
+
 const checkEraseOptions = optionsCheck<EraseOptions>(
-  { dryRun: 'boolean', reason: 'string', signal: 'signal' },
+  { dryRun: 'boolean', maxEvents: 'number', reason: 'string', signal: 'signal' },
   { refused: /(?:)/ },
 );
 const checkPurgedOptions = optionsCheck<PurgedOptions>({ onProgress: 'function', signal: 'signal' });
@@ -118,18 +146,26 @@ export async function erase(
   selector: ErasureSelector,
   options: EraseOptions,
 ): Promise<Erasure> {
-  checkSelector(selector, 'selector');
+  checkSelection(selector, SELECTOR_CHECKS, 'selector');
   const signal = signalOf(options, checkEraseOptions);
-  const { ids: given, ...terms } = selector;
-  // Reject empty lists, because an empty list would not narrow the selection.
-  for (const [name, value] of Object.entries(selector))
-    if (Array.isArray(value) && value.length === 0 && name !== 'exclude')
-      throw invalidArgument(`selector.${name}: must not be an empty list`);
-  const selection = { ids: given === undefined ? [] : requiredTextsFrom(given, 'ids'), filter: filterOf(terms) };
+  const selection = { ids: [selector.ids ?? []].flat(), filter: filterOf(selector) };
   compileErasureSelector(selection);
-  const { dryRun = false, reason = '' } = options;
-  const request = { stream: context.stream, incarnation: context.incarnation.first, reason, dryRun, ...selection };
-  const { erasure, incarnation } = await callWithRetry(context, ERASURE, 'erase', request, { signal });
+  const { dryRun = false, reason = '', maxEvents } = options;
+  ERASURE_CHECKS.maxEvents(maxEvents, 'maxEvents');
+  const limit = maxEvents === undefined ? undefined : ({ $case: 'maxEvents', value: maxEvents } as const);
+  // Asking one node for its own version is not enough: a load balancer could send the erasure to an older one.
+  const activation = limit && whenActive(context, ERASURE_LIMIT);
+  if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
+  const request = {
+    stream: context.stream,
+    incarnation: context.incarnation.first,
+    reason,
+    dryRun,
+    limit,
+    ...selection,
+  };
+  const call = { signal, checkedAs: { maxEvents } };
+  const { erasure, incarnation } = await callWithRetry(context, ERASURE, 'erase', request, call);
   return new Erasure(context, incarnation, present(erasure, 'the response has no erasure'));
 }
 

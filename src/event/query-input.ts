@@ -3,7 +3,7 @@
  * omitted one, so empty lists must be refused here, before they would silently match everything.
  */
 import { invalidArgument } from '../base/index.js';
-import type { QueryItem } from './query.js';
+import type { QueryItem, QueryTerms } from './query.js';
 import { excerpt } from './text.js';
 
 /** Stored filters are shown with plural keys, so both forms are accepted. */
@@ -44,6 +44,21 @@ export function requiredTextsFrom(value: unknown, field: string): string[] {
   const texts = typeof value === 'string' ? [value] : textsFrom(value, field);
   if (texts.length === 0) throw invalidArgument(`${field}: must not be empty, because it would match everything`);
   return texts;
+}
+
+/**
+ * Rejects an empty list of globs or types in a filter or condition. `fields` names the two in errors. A filter that has
+ * every key is accepted, because the API returns stored filters in that form.
+ */
+export function checkInclusions(
+  terms: { readonly [Key in keyof QueryTerms | 'where']?: unknown },
+  fields: Readonly<Record<'globs' | 'types', string>>,
+): void {
+  const { globs, types, exclude, where, ignoreCase, subtrees, templates } = terms;
+  if (globs && types && exclude && where && ignoreCase !== undefined) return;
+  // Subtrees and templates are alternatives to globs, so they still restrict the namespaces.
+  if (globs !== undefined && (subtrees ?? templates) === undefined) requiredTextsFrom(globs, fields.globs);
+  if (types !== undefined) requiredTextsFrom(types, fields.types);
 }
 
 /** Copies an array of strings, so that the caller cannot change it later. */

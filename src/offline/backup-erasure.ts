@@ -1,16 +1,18 @@
 import { join, resolve } from 'node:path';
 import { CounterSet, invalidArgument, logIndex, VERSION_5 } from '../base/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
+import { checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
 import { guardedFor, replaceFile } from '../storage/disk/index.js';
 import { countBlanks, ErasureMatcher, purgeRecord } from '../stream/index.js';
 import {
   batchesOf,
   compileErasureSelector,
+  ERASURE_CHECKS,
   type ErasureTerms,
   encodeCheckpoint,
   eventsOf,
   type LogRecord,
+  requireAtMost,
   sha256Hex,
 } from '../wire/index.js';
 import {
@@ -134,7 +136,11 @@ export interface BackupErasureOptions extends ErasureTerms {
   readonly stream?: string | undefined;
   /** Only count the events. */
   readonly dryRun?: boolean | undefined;
+  /** If more events match, not counting their copies, the call erases nothing and rejects with CONDITION_FAILED. */
+  readonly maxEvents?: number | undefined;
 }
+
+const OPTION_CHECKS: TermChecks<BackupErasureOptions> = { directory: optionOfType('string'), ...ERASURE_CHECKS };
 
 /**
  * Erases events and their copies from a backup, without contacting a cluster. If it is interrupted, run it again.
@@ -145,6 +151,8 @@ export interface BackupErasureOptions extends ErasureTerms {
 export async function eraseInBackup(
   options: BackupErasureOptions,
 ): Promise<{ readonly events: number; readonly copies: number }> {
+  checkSelection(options, OPTION_CHECKS, 'options', '');
+  if (!options.directory) throw invalidArgument('directory: specify the path of a backup');
   const selector = compileErasureSelector(options);
   const path = await backupOf(resolve(options.directory), options.stream);
   const release = await lockBackupFolder(path);
@@ -166,6 +174,7 @@ export async function eraseInBackup(
         }
       sets.push(CounterSet.of(counters));
     }
+    requireAtMost(options.maxEvents, counts.events);
     if (options.dryRun !== true)
       await rewriteFiles(folder, { through: logIndex(tail.index + 1), counters: CounterSet.union(sets) });
     return counts;

@@ -35,6 +35,11 @@ const TAGS: Requirement = {
   usedBy: ({ body }: { readonly body?: { readonly body: Uint8Array } }) => body !== undefined && hasTags(body.body),
 };
 const ERASURE: Requirement = { version: VERSION_5, feature: 'erasure' };
+export const ERASURE_LIMIT: Requirement = {
+  version: VERSION_6,
+  feature: 'an erasure with maxEvents',
+  usedBy: ({ maxEvents }: { readonly maxEvents?: number | undefined }) => maxEvents !== undefined,
+};
 const LATEST: Requirement = {
   version: VERSION_4,
   feature: 'latest',
@@ -637,7 +642,7 @@ export const OPERATIONS = {
     permission: 'erase',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [ERASURE],
+    requires: [ERASURE_LIMIT, ERASURE],
     audit: true,
   },
   listErasures: {

@@ -227,6 +227,7 @@ test('an operation is rejected before routing until its required cluster version
     stream: '',
     latest: true,
     copyIds: [],
+    maxEvents: 0,
     pauseWebhooks: true,
     permissions: [{ actions: ['erase'] }],
     filter: { tags: ['a'] },

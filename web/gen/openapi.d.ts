@@ -4094,6 +4094,7 @@ export interface operations {
                     };
                     reason?: string;
                     dryRun?: boolean;
+                    maxEvents?: number;
                     incarnation?: string;
                 };
             };

@@ -13,7 +13,12 @@ import { Confirmation } from './confirmation.js';
 const ERASURES = '/v1/streams/{stream}/erasures';
 
 const FIELDS = [
-  { name: 'globs', label: 'Namespaces', hint: 'One glob per line. An event must match one of them.' },
+  { name: 'subtrees', label: 'Subtrees', hint: 'One per line. Selects a namespace and everything below it.' },
+  {
+    name: 'globs',
+    label: 'Namespaces',
+    hint: 'One glob per line. Adds to the subtrees. /a/** does not include /a itself.',
+  },
   { name: 'tags', label: 'Tags', hint: 'One per line. An event must have all of them.' },
   { name: 'types', label: 'Types', hint: 'One per line. An event must have one of them.' },
   { name: 'ids', label: 'Event ids', hint: 'One per line.' },
@@ -36,15 +41,20 @@ export function EraseButton({ stream }: { stream: string }): VNode {
   const [step, setStep] = useState<Step>({ name: 'closed' });
   const [typed, setTyped] = useState('');
   const close = (): void => setStep({ name: 'closed' });
-  const send = ({ ids, ...filter }: Selector, options: { dryRun?: boolean; reason?: string }): Promise<Counts> =>
-    dataOf(api.POST(ERASURES, { params: { path: { stream } }, body: { ids, filter, ...options } }));
+  const send = (
+    { ids, ...filter }: Selector,
+    options: { dryRun?: boolean; reason?: string; maxEvents?: number },
+  ): Promise<Counts> => dataOf(api.POST(ERASURES, { params: { path: { stream } }, body: { ids, filter, ...options } }));
   const preview = async (values: Values): Promise<void> => {
     const given = FIELDS.filter(({ name }) => values.lines(name).length > 0);
     const selector = Object.fromEntries(given.map(({ name }) => [name, values.lines(name)]));
     setStep({ name: 'confirm', selector, counts: await send(selector, { dryRun: true }) });
   };
   const erase = async (selector: Selector, values: Values): Promise<void> => {
-    notify(`Erased ${countText(await send(selector, { reason: values.text('reason') }).finally(refresh))}`);
+    const limit = values.optional('maxEvents');
+    if (limit !== undefined && !/^\d+$/.test(limit)) throw new Error('The limit must be a whole number.');
+    const options = { reason: values.text('reason'), maxEvents: limit === undefined ? undefined : Number(limit) };
+    notify(`Erased ${countText(await send(selector, options).finally(refresh))}`);
     close();
   };
   return (
@@ -70,8 +80,7 @@ export function EraseButton({ stream }: { stream: string }): VNode {
             footer={<Button label="Back" onClick={() => setStep({ name: 'select', selector: step.selector })} />}
           >
             <p>
-              This permanently erases <strong>{countText(step.counts)}</strong> from <strong>{stream}</strong>, and any
-              matching events that were appended since this count.
+              This permanently erases <strong>{countText(step.counts)}</strong> from <strong>{stream}</strong>.
             </p>
             <ul>
               {FIELDS.filter(({ name }) => step.selector[name]).map(({ name, label }) => (
@@ -80,6 +89,12 @@ export function EraseButton({ stream }: { stream: string }): VNode {
                 </li>
               ))}
             </ul>
+            <TextField
+              label="Limit"
+              name="maxEvents"
+              defaultValue={String(step.counts.events)}
+              hint="Nothing is erased if more events match by now. Leave it empty for no limit."
+            />
             <TextField label="Reason" name="reason" hint="It is stored and logged, so leave out personal data." />
             <Confirmation onType={setTyped} />
           </Form>

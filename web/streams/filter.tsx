@@ -49,11 +49,6 @@ export function FilterFields(): VNode {
 }
 
 export function filterOf(values: Values): Partial<Filter> {
-  const tags = values.lines('tags');
-  return {
-    globs: values.lines('globs'),
-    types: values.lines('types'),
-    tags: tags.length === 0 ? undefined : tags,
-    where: values.lines('where'),
-  };
+  const given = ['globs', 'types', 'tags', 'where'].filter((name) => values.lines(name).length > 0);
+  return Object.fromEntries(given.map((name) => [name, values.lines(name)]));
 }

@@ -1,7 +1,6 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { parseEventId } from '../../event/index.js';
+import { LIMITS } from '../../base/index.js';
+import { checkRestriction, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { checkTexts } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
@@ -67,8 +66,7 @@ export async function changeJobs(
 ): Promise<number> {
   const signal = signalOf(selection, checkSelection);
   const { ids = [] } = selection;
-  checkTexts(ids, 'ids');
-  if (ids.length === 0 && selection.ids !== undefined) throw invalidArgument('ids: is empty');
+  if ('ids' in selection) checkRestriction(selection.ids, 'ids');
   for (const [at, id] of ids.entries()) parseEventId(id, `ids[${at}]`);
   const request = { stream: context.stream, name, ids: [...ids] };
   return (await callWithRetry(context, GROUP, method, request, { signal })).count;

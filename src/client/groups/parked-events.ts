@@ -1,4 +1,5 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
+import { checkRestriction, orSingle, requireValue } from '../../event/index.js';
 import { eventFromProto, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
@@ -31,9 +32,11 @@ const checkParkedOptions = optionsCheck<ParkedOptions>(
   { echoed: ['dryRun'] },
 );
 
+const UNSUPPORTED_TERM = /^(?:(?:copy|event)?ids?|events?|reason|before|olderThan.*)$/i;
+
 const checkUnparkOptions = optionsCheck<UnparkOptions>(
   { glob: 'any', limit: 'any', dryRun: 'boolean', signal: 'signal' },
-  { refused: /^(?:(?:copy|event)?ids?|events?|reason|before|olderThan.*)$/i },
+  { refused: UNSUPPORTED_TERM },
 );
 
 /** An event that a consumer group failed to process. */
@@ -69,8 +72,8 @@ export async function unpark(
   options: UnparkOptions,
 ): Promise<number> {
   checkUnparkOptions(options, 'options', context.stream);
-  if (Array.isArray(options.glob) && options.glob.length === 0)
-    throw invalidArgument('glob: is empty; omit it to select all parked events');
+  if ('glob' in options) orSingle(checkRestriction)(options.glob, 'glob');
+  for (const [key, value] of Object.entries(options)) if (UNSUPPORTED_TERM.test(key)) requireValue(value, key);
   const { dryRun = false, signal } = options;
   const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
   return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;

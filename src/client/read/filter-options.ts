@@ -1,8 +1,9 @@
 import { invalidArgument } from '../../base/index.js';
-import { queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
-import { checkFilterToStore, compileFilter, filterToProto, type proto } from '../../wire/index.js';
+import { checkInclusions, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
+import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
+import { markReturned, wasReturned } from '../returned-lists.js';
 import { warnOnce } from '../warnings.js';
 
 /**
@@ -70,22 +71,19 @@ export interface FilterInfo extends Pick<FilterOptions, 'templates' | 'tags' | '
 
 export function filterInfoFrom(filter: proto.Filter): FilterInfo {
   const { globs, exclude, types, where, ignoreCase, subtrees, templates, tags, anyOf } = filter;
+  markReturned(globs, types);
   return {
     glob: globs,
     exclude,
     type: types,
     where,
     ignoreCase,
-    ...withoutEmpty({ subtree: subtrees, templates, tags, anyOf: anyOf.map(itemInfoFrom) }),
+    ...withoutEmptyLists({ subtree: subtrees, templates, tags, anyOf: anyOf.map(itemInfoFrom) }),
   };
 }
 
 function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryItem): QueryItem {
-  return withoutEmpty({ glob: globs, subtree: subtrees, templates, types, tags });
-}
-
-function withoutEmpty<Lists extends Record<string, readonly unknown[]>>(lists: Lists): Partial<Lists> {
-  return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<Lists>;
+  return withoutEmptyLists({ glob: globs, subtree: subtrees, templates, types, tags });
 }
 
 /** Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. */
@@ -109,8 +107,15 @@ function termsOf(options: FilterOptions): proto.Filter {
   const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
   const ofType = textsOf(type, 'type');
   if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
+  const globs = textsOf(glob, 'glob');
+  const isDoubtful = (list: unknown): boolean => Array.isArray(list) && list.length === 0 && !wasReturned(list);
+  if (isDoubtful(glob) || isDoubtful(type))
+    checkInclusions(
+      { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
+      { globs: 'glob', types: 'type' },
+    );
   return filterToProto({
-    globs: textsOf(glob, 'glob'),
+    globs,
     subtrees: optionalTextsOf(subtree, 'subtree'),
     templates: optionalTextsOf(templates, 'templates'),
     exclude: textsOf(exclude, 'exclude'),

@@ -40,7 +40,9 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
   if (!isRecord(options)) return options as Options;
   const convert = (term: unknown): unknown => {
     if (typeof term === 'string') return globOf(events, term);
-    return Array.isArray(term) ? term.map(convert) : withPlainTerms(events, term);
+    if (!Array.isArray(term)) return withPlainTerms(events, term);
+    // An empty list keeps its identity, which shows whether the client returned it.
+    return term.length === 0 ? term : term.map(convert);
   };
   const changes: Record<string, unknown> = {};
   for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);

@@ -18,7 +18,7 @@ import {
   type Receipt,
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
-import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
+import { ANY_OF, checkIncluded, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema } from '../openapi/schema.js';
 import { json, type Request, type RouteResponse } from '../routes/route.js';
 import { appendEach } from './append-each.js';
@@ -37,6 +37,7 @@ export const CONDITION = {
     subtrees: SUBTREES,
     after: { type: 'string', description: 'check only events after this one' },
   },
+  checkTogether: checkIncluded,
 } as const satisfies Schema;
 
 export interface AppendQuery {

@@ -21,6 +21,8 @@ export interface Schema {
   readonly additionalProperties?: Schema;
   /** Validates and converts a value in place of the other keywords, which then only document it. */
   readonly parse?: (value: unknown, field: string) => unknown;
+  /** Checks how the keys of an object combine, after each has been validated. */
+  readonly checkTogether?: (value: Readonly<Record<string, unknown>>, field: string) => void;
 }
 
 interface TypeOf {
@@ -94,6 +96,7 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
       );
     value[key] = check(known, item, fieldPath(field, key));
   }
+  schema.checkTogether?.(value, field);
 }
 
 function fieldPath(field: string, key: string): string {

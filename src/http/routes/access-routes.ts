@@ -1,9 +1,10 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js';
+import { checkTokenLimits, grantsFrom } from '../../event/index.js';
 import type { ApiKey, User } from '../../machine/cluster/index.js';
 import type { Revocation, Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/response-schemas.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
+import type { Schema } from '../openapi/schema.js';
 import { apiRoute, json, type Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
@@ -80,6 +81,7 @@ const NEW_TOKEN = {
     permissions: { ...PERMISSIONS, description: "a subset of the holder's permissions (default: all)" },
     lifetimeMs: { type: 'integer', minimum: 1, description: 'token lifetime (default: the longest allowed)' },
   },
+  checkTogether: checkTokenLimits,
 } as const satisfies Schema;
 
 export function keyRoutes({ access }: Service): Route[] {
@@ -104,7 +106,7 @@ export function keyRoutes({ access }: Service): Route[] {
       },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...key } = await body.json(NEW_KEY);
-        const request = { ...key, permissions: permissions.map(withPermissionDefaults), rateLimits };
+        const request = { ...key, permissions: grantsFrom(permissions), rateLimits };
         const { apiKey, secret } = await access.createApiKey(caller, request);
         return json(201, { ...accountToJson(apiKey), secret });
       },
@@ -155,7 +157,7 @@ export function userRoutes({ access }: Service): Route[] {
       },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
-        const request = { ...user, permissions: permissions.map(withPermissionDefaults), rateLimits };
+        const request = { ...user, permissions: grantsFrom(permissions), rateLimits };
         const created = await access.createUser(caller, request);
         return json(201, accountToJson(created));
       },
@@ -212,22 +214,12 @@ export function tokenRoutes({ tokens }: Service): Route[] {
       },
       async ({ caller, body, address }) => {
         const { permissions, ...asked } = await body.json(NEW_TOKEN);
-        const request = { ...asked, permissions: permissions?.map(withPermissionDefaults) };
+        const request = { ...asked, permissions: permissions && grantsFrom(permissions) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
         return json(201, { token, expires: new Date(expiresMs).toISOString() });
       },
     ),
   ];
-}
-
-/** Fills in omitted lists as empty, which means unrestricted. */
-function withPermissionDefaults({
-  actions,
-  streams = [],
-  namespaces = [],
-  groups = [],
-}: ValueOf<typeof PERMISSIONS.items>) {
-  return { actions, streams, namespaces, groups };
 }
 
 /** Omits the secret and password hashes. */

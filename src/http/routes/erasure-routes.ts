@@ -1,4 +1,4 @@
-import { CounterSet, invalidArgument } from '../../base/index.js';
+import { CounterSet } from '../../base/index.js';
 import type { Service } from '../../service/index.js';
 import type { proto } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
@@ -17,9 +17,10 @@ const ERASE = {
     filter: FILTER,
     reason: { type: 'string', description: 'stored and logged, so it must not hold personal data' },
     dryRun: { type: 'boolean', description: 'count the events without erasing them' },
+    maxEvents: { type: 'integer', minimum: 0, description: 'erase nothing if more events match' },
     incarnation: { type: 'string', description: 'fail if the stream has a different incarnation' },
   },
-  examples: [{ filter: { globs: ['/customers/7/**'] }, dryRun: true }],
+  examples: [{ filter: { subtrees: ['/customers/7'] }, dryRun: true }],
 } as const satisfies Schema;
 
 const CURSOR = {
@@ -40,9 +41,8 @@ export function erasureRoutes({ erasures }: Service): Route[] {
         body: { [JSON_TYPE]: ERASE },
       },
       async ({ caller, names: { stream = '' }, body }) => {
-        const { filter, ...request } = await body.json(ERASE);
-        requireEntries({ ids: request.ids, 'filter.globs': filter?.globs, 'filter.types': filter?.types });
-        const { erasure } = await erasures.erase(caller, { stream, filter, ...request });
+        const request = await body.json(ERASE);
+        const { erasure } = await erasures.erase(caller, { stream, ...request });
         const { events, copies } = erasure;
         return json(200, request.dryRun === true ? { events, copies } : erasureToJson(erasure));
       },
@@ -94,12 +94,6 @@ export function erasureRoutes({ erasures }: Service): Route[] {
       },
     ),
   ];
-}
-
-/** Rejects empty lists, because an empty list would not narrow the selection. */
-function requireEntries(lists: Readonly<Record<string, readonly unknown[] | undefined>>): void {
-  for (const [field, list] of Object.entries(lists))
-    if (list?.length === 0) throw invalidArgument(`${field}: must not be an empty list`);
 }
 
 function erasureToJson({ timeMs, ...erasure }: proto.Erasure): object {

@@ -5,7 +5,7 @@ import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
-import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
+import { ANY_OF, checkIncluded, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import * as answers from '../openapi/response-schemas.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
@@ -29,6 +29,7 @@ export const FILTER = {
     where: TEXTS,
     ignoreCase: { type: 'boolean' },
   },
+  checkTogether: checkIncluded,
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {

@@ -6,6 +6,7 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
+import { checkInclusions } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
@@ -37,6 +38,8 @@ const MESSAGES = {
       credit: COUNT,
     },
     required: ['id'],
+    checkTogether: ({ glob, type, ...terms }) =>
+      checkInclusions({ globs: glob, types: type, ...terms }, { globs: 'glob', types: 'type' }),
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
   publish: {

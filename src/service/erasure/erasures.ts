@@ -1,8 +1,15 @@
 import { withTimeout } from '../../async/index.js';
 import { type ActorId, type Caller, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Erasure, Stream } from '../../stream/index.js';
-import { compileErasureSelector, type ErasureTerms, type proto } from '../../wire/index.js';
+import {
+  compileErasureSelector,
+  ERASURE_CHECKS,
+  type ErasureTerms,
+  type proto,
+  requireAtMost,
+} from '../../wire/index.js';
 import { uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
@@ -15,7 +22,15 @@ export interface EraseRequest extends ErasureTerms {
   readonly incarnation?: string | undefined;
   readonly reason?: string | undefined;
   readonly dryRun?: boolean | undefined;
+  /** @internal */
+  readonly maxEvents?: number | undefined;
 }
+
+const REQUEST_CHECKS: TermChecks<EraseRequest> = {
+  ...ERASURE_CHECKS,
+  incarnation: optionOfType('string'),
+  reason: optionOfType('string'),
+};
 
 export interface ErasureResponse {
   readonly erasure: proto.Erasure;
@@ -72,6 +87,8 @@ export class ErasureUseCases {
    * confirmed by a majority, so they could otherwise still return the events.
    */
   async erase(caller: Caller, request: EraseRequest): Promise<ErasureResponse> {
+    // Checked here and not on the leader, because an older node forwards absent lists as empty ones.
+    checkSelection(request, REQUEST_CHECKS, 'request', '');
     const { holders, ...response } = await this.eraseAtLeader(caller, request);
     if (request.dryRun !== true)
       await this.askAll(caller, request.stream, { ...holders, former: [] }, response.erasure.lastIndex);
@@ -109,14 +126,15 @@ export class ErasureUseCases {
 }
 
 async function erase({ stream, caller }: StreamContext, request: EraseRequest): Promise<proto.Erasure> {
-  const { incarnation = '', reason = '' } = request;
+  const { incarnation = '', reason = '', maxEvents } = request;
   const selector = compileErasureSelector(request);
   if (Buffer.byteLength(reason) > LIMITS.erasureReasonBytes)
     throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
   requireIncarnation(stream, incarnation);
   const account = caller.principal;
-  if (request.dryRun !== true) return toProto(await stream.erasures.erase({ selector, account, reason }));
+  if (request.dryRun !== true) return toProto(await stream.erasures.erase({ selector, account, reason, maxEvents }));
   const counts = await stream.erasures.count(selector);
+  requireAtMost(maxEvents, counts.events);
   return { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
 }
 

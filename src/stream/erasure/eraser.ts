@@ -2,7 +2,7 @@ import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import { erasureCommand } from '../../machine/stream/index.js';
-import type { ErasureSelector } from '../../wire/index.js';
+import { type ErasureSelector, requireAtMost } from '../../wire/index.js';
 import type { Consumers } from '../consumers/consumers.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../event-lookup.js';
@@ -16,6 +16,8 @@ export interface ErasureRequest {
   readonly selector: ErasureSelector;
   readonly account: string;
   readonly reason: string;
+  /** @internal */
+  readonly maxEvents?: number | undefined;
 }
 
 export interface ErasureCounts {
@@ -47,9 +49,8 @@ export class Eraser {
   count(selector: ErasureSelector): Promise<ErasureCounts> {
     return this.exclusively(async () => {
       const selection = await this.select(selector);
-      const counts = { events: 0, copies: 0 };
       const end = this.options.group.state.machine.nextCounter - 1;
-      for await (const { length } of selection.events()) counts.events += length;
+      const counts = { events: await selection.countEvents(), copies: 0 };
       for await (const { length } of selection.copies([1, end])) counts.copies += length;
       return counts;
     });
@@ -62,6 +63,8 @@ export class Eraser {
   erase(request: ErasureRequest): Promise<Erasure> {
     return this.exclusively(async () => {
       const selection = await this.select(request.selector);
+      // A selection ends at a fixed event, so it cannot grow after this count.
+      if (request.maxEvents !== undefined) requireAtMost(request.maxEvents, await selection.countEvents());
       const writer = new ErasureWriter(this.options, request);
       try {
         await this.run(selection, writer);

@@ -53,6 +53,12 @@ export class ErasureSelection {
     yield page;
   }
 
+  async countEvents(): Promise<number> {
+    let count = 0;
+    for await (const { length } of this.events()) count += length;
+    return count;
+  }
+
   /**
    * Yields the system copies (parked events, dead letters and due scheduled events) in a range of counters whose
    * originals match the selector.

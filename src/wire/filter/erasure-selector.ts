@@ -1,11 +1,61 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { type EventId, isEmptyItem, parseEventId } from '../../event/index.js';
+import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  checkList,
+  checkRestriction,
+  checkSelection,
+  type EventId,
+  isEmptyItem,
+  itemsWith,
+  optionOfType,
+  parseEventId,
+  type QueryItem,
+  type TermChecks,
+} from '../../event/index.js';
 import { compileFilter, type Filter, type FilterTerms } from './filter.js';
 
 /** Selects the events to erase. If both are given, an event must match both. */
 export interface ErasureTerms {
   readonly ids?: readonly string[] | undefined;
   readonly filter?: FilterTerms | undefined;
+}
+
+const ITEM_CHECKS: TermChecks<QueryItem> = {
+  globs: checkRestriction,
+  subtrees: checkRestriction,
+  templates: checkRestriction,
+  types: checkRestriction,
+  tags: checkRestriction,
+};
+
+const FILTER_CHECKS: TermChecks<FilterTerms> = {
+  ...ITEM_CHECKS,
+  anyOf: itemsWith(ITEM_CHECKS),
+  where: checkRestriction,
+  exclude: checkList,
+  ignoreCase: optionOfType('boolean'),
+};
+
+/** The keys that erasures in a stream and in a backup share, for `checkSelection`. */
+export const ERASURE_CHECKS: TermChecks<Record<keyof ErasureTerms | 'stream' | 'dryRun' | 'maxEvents', unknown>> = {
+  ids: checkRestriction,
+  filter: (value, field) => checkSelection(value, FILTER_CHECKS, field),
+  stream: optionOfType('string'),
+  dryRun: optionOfType('boolean'),
+  maxEvents: (value, field) => {
+    if (value !== undefined) checkRange(field, value as number, 0, Number.MAX_SAFE_INTEGER);
+  },
+};
+
+export function requireAtMost(maxEvents: number | undefined, events: number): void {
+  if (maxEvents === undefined || events <= maxEvents) return;
+  const problem = `${events} ${events === 1 ? 'event matches' : 'events match'}, but the limit is ${maxEvents}`;
+  throw new FlotillaError(
+    'CONDITION_FAILED',
+    `${problem}, so nothing was erased; check the selector or raise the limit`,
+    {
+      reason: 'TOO_MANY_EVENTS',
+    },
+  );
 }
 
 export interface ErasureSelector {

@@ -8,6 +8,12 @@ export function filterToProto(terms: FilterTerms): proto.Filter {
   return Object.assign(itemToProto(terms), others);
 }
 
+/** In protobuf, an empty list is an absent one. */
+export function withoutEmptyLists<Message extends object>(message: Message): Partial<Message> {
+  const entries = Object.entries(message).filter(([, value]) => !Array.isArray(value) || value.length > 0);
+  return Object.fromEntries(entries) as Partial<Message>;
+}
+
 function itemToProto({ globs = [], subtrees = [], templates = [], types = [], tags = [] }: QueryItem): proto.QueryItem {
   return { globs: [...globs], subtrees: [...subtrees], templates: [...templates], types: [...types], tags: [...tags] };
 }

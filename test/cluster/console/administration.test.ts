@@ -102,7 +102,10 @@ describe('the console on a secured cluster', () => {
     await tab.sees(MARKUP, tab.dialog);
     assert.ok(await tab.button('Erase', tab.dialog).isDisabled());
     await tab.checkAccessibility();
+    await client.produce({ namespace: '/late', tags: [MARKUP] });
     await tab.submit(undefined, { Reason: MARKUP, "Type the stream's name to confirm": 'people' });
+    await tab.sees('2 events match, but the limit is 1', tab.dialog.getByRole('alert'));
+    await tab.submit(undefined, { Limit: '2' });
     await tab.sees('Node 1: purged', tab.card('Erasures'));
     await tab.sees(MARKUP, tab.card('Erasures'));
     await tab.checkAccessibility();

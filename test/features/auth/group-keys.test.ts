@@ -152,7 +152,8 @@ describe('a permission that names consumer groups', () => {
   it('can be narrowed by a token, but not widened', async () => {
     const { client } = await keyWith({ actions: ['read'], groups: ['billing', 'other'] });
     const tokenFor = (groups: string[]) => client.access.createToken({ permissions: [{ actions: ['read'], groups }] });
-    for (const groups of [[], ['billing', 'third']]) await assert.rejects(tokenFor(groups), DENIED);
+    await assert.rejects(client.access.createToken({ permissions: [{ actions: ['read'] }] }), DENIED);
+    await assert.rejects(tokenFor(['billing', 'third']), DENIED);
     const narrow = await clientWith((await tokenFor(['billing'])).token);
     const derived = await clientWith((await narrow.access.createToken()).token);
     assert.deepEqual(namesOf(await derived.groups()), ['billing']);

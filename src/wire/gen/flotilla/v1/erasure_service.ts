@@ -15,6 +15,7 @@ export interface EraseRequest {
   filter: Filter | undefined;
   reason: string;
   dryRun: boolean;
+  limit: { $case: "maxEvents"; value: number } | undefined;
 }
 
 export interface EraseResponse {
@@ -76,7 +77,7 @@ export interface ExportErasuresResponse {
 }
 
 function createBaseEraseRequest(): EraseRequest {
-  return { stream: "", incarnation: "", ids: [], filter: undefined, reason: "", dryRun: false };
+  return { stream: "", incarnation: "", ids: [], filter: undefined, reason: "", dryRun: false, limit: undefined };
 }
 
 export const EraseRequest: MessageFns<EraseRequest> = {
@@ -98,6 +99,11 @@ export const EraseRequest: MessageFns<EraseRequest> = {
     }
     if (message.dryRun !== false) {
       writer.uint32(48).bool(message.dryRun);
+    }
+    switch (message.limit?.$case) {
+      case "maxEvents":
+        writer.uint32(56).int64(message.limit.value);
+        break;
     }
     return writer;
   },
@@ -161,6 +167,14 @@ export const EraseRequest: MessageFns<EraseRequest> = {
             }
 
             message.dryRun = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.limit = { $case: "maxEvents", value: longToNumber(reader.int64()) };
             continue;
           }
         }

@@ -1,0 +1,34 @@
+import { invalidArgument } from '../base/index.js';
+import { checkList, checkSelection, requireValue, type TermCheck } from './strict-selection.js';
+
+/** A permission as the protocol has it: an empty list restricts nothing. */
+export type GrantLists = Record<'actions' | 'streams' | 'namespaces' | 'groups', string[]>;
+
+/**
+ * Converts the permissions that a program or a JSON document grants. An empty list is refused, unless `isIntended`
+ * accepts it or the permission has both `streams` and `namespaces`. The API returns that form, and release 0.1.0a
+ * required it.
+ */
+export function grantsFrom(value: unknown, isIntended: (list: unknown) => boolean = () => false): GrantLists[] {
+  if (!Array.isArray(value)) throw invalidArgument('permissions: is not a list');
+  if (value.length === 0) throw invalidArgument('permissions: is empty; specify at least one');
+  return Array.from(value, (grant: Partial<GrantLists> | undefined, at) => {
+    const field = `permissions[${at}]`;
+    const isComplete = Array.isArray(grant?.streams) && Array.isArray(grant.namespaces);
+    const limit: TermCheck = (list, name) => {
+      if (isComplete && list === undefined) return;
+      checkList(list, name);
+      if (Array.isArray(list) && list.length === 0 && !isComplete && !isIntended(list))
+        throw invalidArgument(`${name}: must not be empty, because it would allow all; omit the key if you mean that`);
+    };
+    checkSelection(grant, { actions: checkList, streams: limit, namespaces: limit, groups: limit }, field);
+    const { actions, streams = [], namespaces = [], groups = [] } = grant ?? {};
+    if (actions === undefined) throw invalidArgument(`${field}.actions: must be an array`);
+    return { actions: [...actions], streams: [...streams], namespaces: [...namespaces], groups: [...groups] };
+  });
+}
+
+/** Without a user or permissions, a token gets all of the caller's permissions. A blank login form must not do that. */
+export function checkTokenLimits(request: object): void {
+  for (const key of ['user', 'permissions']) if (key in request) requireValue(Reflect.get(request, key), key);
+}

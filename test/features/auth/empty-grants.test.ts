@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { inspect } from 'node:util';
+import type { Grant } from '../../../src/client/index.js';
+import { HttpApis } from '../../support/clients/http-api.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { captureWarnings } from '../../support/warnings.js';
+
+const INVALID = { code: 'INVALID_ARGUMENT' };
+const actions = ['read'] as const;
+const LISTS = ['namespaces', 'streams', 'groups'];
+
+test(
+  'a grant',
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+    const { ca, identity } = cluster.key;
+    const { secret: apiKey } = await cluster.client({ ca, identity }).access.createKey('app', [{ actions: ['admin'] }]);
+    const { access } = cluster.client({ ca, apiKey });
+
+    await context.test('is refused if a limit has no value', async () => {
+      const slips = LISTS.flatMap((key) => [[], undefined, null, ['']].map((value) => ({ [key]: value })));
+      for (const slip of [...slips, { streams: ['default'], namespaces: undefined }, { tenant: 'a' }]) {
+        const permissions = [{ actions, ...slip } as Grant];
+        await assert.rejects(access.createToken({ permissions }), INVALID, inspect(slip));
+        await assert.rejects(access.createKey('k', permissions), INVALID, inspect(slip));
+        await assert.rejects(access.createUser('u', 'a long password', permissions), INVALID, inspect(slip));
+      }
+      for (const flag of ['-n', '--on', '--group']) {
+        const args = ['key', 'create', 'k', '--allow', 'read', flag, '', '--cluster-key', cluster.key.path];
+        assert.notEqual((await cluster.command(cluster.node(1), args)).code, 0, flag);
+      }
+      assert.equal((await access.keys()).length, 1);
+    });
+
+    await context.test("does not fall back to all of the caller's permissions", async () => {
+      const logins = [undefined, ''].map((blank) => ({ user: blank, password: blank }));
+      for (const options of [{ permissions: undefined }, { permissions: [] }, { actions }, ...logins])
+        await assert.rejects(access.createToken(options as object), INVALID, inspect(options));
+    });
+
+    await context.test('can be a permission that the API returned, also after JSON', async (inner) => {
+      const warnings = captureWarnings(inner);
+      const limits = [{}, { streams: ['default'] }, { namespaces: ['/a'] }, { groups: ['g'] }];
+      const grants = limits.map((limit) => ({ actions, ...limit }));
+      const { permissions } = await access.createKey('original', grants);
+      const copies = [
+        permissions,
+        JSON.parse(JSON.stringify(permissions)),
+        permissions.map(({ streams, namespaces, groups }) => ({ actions, streams, namespaces, groups })),
+      ];
+      for (const [at, copy] of copies.entries())
+        assert.deepEqual((await access.createKey(`copy${at}`, copy)).permissions, permissions);
+      await access.createToken({ permissions });
+      await access.createToken({ permissions: permissions.map(({ namespaces }) => ({ actions, namespaces })) });
+      assert.deepEqual(warnings, []);
+      await access.createToken({ permissions: [{ actions, streams: ['default'], namespaces: [] }] });
+      assert.match(String(warnings), /covers all namespaces/);
+    });
+  }),
+);
+
+test('HTTP refuses a grant with an empty list, unless it has the form that the API returns', async (context) => {
+  const apis = new HttpApis();
+  context.after(() => apis.close());
+  const address = await apis.serve({ tokens: { createToken: async () => ({ token: 't', expiresMs: 0 }) } });
+  const statusOf = async (path: string, body: object): Promise<number> => {
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+    return (await fetch(`http://${address}/v1/${path}`, request)).status;
+  };
+  for (const [path, rest] of Object.entries({ tokens: {}, keys: { name: 'k' }, users: { name: 'u', password: 'p' } }))
+    for (const permissions of [[], ...LISTS.map((key) => [{ actions, [key]: [] }])])
+      assert.equal(await statusOf(path, { permissions, ...rest }), 400, inspect([path, permissions]));
+  assert.equal(await statusOf('tokens', { user: '', password: '' }), 400);
+  assert.equal(await statusOf('tokens', { permissions: [{ actions, streams: [], namespaces: [], groups: [] }] }), 201);
+});
