@@ -36,6 +36,6 @@ async function deletionWarning(
     return preview.deletedEvents === 0 ? undefined : previewText(stream, preview);
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED') throw error;
-    return `This may permanently delete events from stream ${stream}; the cluster cannot count them until it is upgraded`;
+    return `This may permanently delete events from stream ${stream}; only an upgraded cluster can count them`;
   }
 }

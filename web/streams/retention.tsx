@@ -114,7 +114,7 @@ async function deletionWarning(stream: string, body: Retention): Promise<string 
     );
   } catch (error) {
     if (toApiError(error).code !== 'UPGRADE_NEEDED') throw error;
-    return `This may permanently delete events from stream ${stream}. The cluster cannot count them until it is upgraded.`;
+    return `This may permanently delete events from stream ${stream}. Only an upgraded cluster can count them.`;
   }
 }
 
