@@ -1,5 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { FlotillaError } from '../../src/base/index.js';
-import type { Finding, FlotillaClient, NodeStatus, StreamInfo } from '../../src/client/index.js';
+import type { Finding, FlotillaClient, NodeStatus, StreamInfo, StreamSummary } from '../../src/client/index.js';
 
 /** The maximum number of committed entries that a replica may lag behind a busy leader and count as caught up. */
 const BUSY_LAG_ENTRIES = 64;
@@ -34,12 +35,13 @@ export class StopCheck {
     this.actor = actor;
   }
 
-  /** Rejects with NOT_FOUND if the actor is not a member. */
+  /** Rejects with NOT_FOUND if the actor is not a member, and with PERMISSION_DENIED if a stream is hidden. */
   async run(): Promise<StopVerdict> {
-    const before = await this.memberProblems();
-    const streams = before.length === 0 ? await this.sampleStreams() : [];
+    const members = await this.client.status();
+    const before = await this.memberProblems(members);
+    const streams = before.length === 0 ? await this.sampleStreams(members) : [];
     // Check the members again: with many streams, one may have failed while the streams were being sampled.
-    const ofMembers = before.length === 0 ? await this.memberProblems() : before;
+    const ofMembers = before.length === 0 ? await this.memberProblems(await this.client.status()) : before;
     if (ofMembers.length > 0) this.caughtUp.clear();
     return {
       reasons: [...ofMembers, ...streams.flatMap((stream) => this.streamProblems(stream))],
@@ -47,8 +49,7 @@ export class StopCheck {
     };
   }
 
-  private async memberProblems(): Promise<string[]> {
-    const members = await this.client.status();
+  private async memberProblems(members: readonly NodeStatus[]): Promise<string[]> {
     if (!members.some(({ actorId }) => actorId === this.actor))
       throw new FlotillaError('NOT_FOUND', `actor ${this.actor} is not a member of the cluster`);
     const problems = members.filter(({ actorId }) => actorId !== this.actor).flatMap(problemsOfMember);
@@ -66,14 +67,30 @@ export class StopCheck {
     return severity === 'failure' && ['node', 'link', 'quorum', 'divergence'].includes(check) && node !== this.actor;
   }
 
-  private async sampleStreams(): Promise<StreamInfo[]> {
-    const names = (await this.client.streams()).map(({ name }) => name);
+  private async sampleStreams(members: readonly NodeStatus[]): Promise<StreamInfo[]> {
+    const listed = await this.client.streams();
+    if (!members.every((member) => hasOnlyReplicasOf(listed, member))) await this.requireAllReadable();
+    const names = listed.map(({ name }) => name);
     const streams: StreamInfo[] = [];
     for (let at = 0; at < names.length; at += CONCURRENT_STREAMS) {
       const some = names.slice(at, at + CONCURRENT_STREAMS).map((name) => this.sample(name));
       streams.push(...(await Promise.all(some)).flat());
     }
     return streams;
+  }
+
+  /** The listing omits unreadable streams. Only a caller that may read all streams may look up an arbitrary name. */
+  private async requireAllReadable(): Promise<void> {
+    try {
+      await this.sample(`check-${randomUUID()}`);
+    } catch (cause) {
+      if (!(cause instanceof FlotillaError) || cause.code !== 'PERMISSION_DENIED') throw cause;
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        'the members may hold streams that the caller cannot check; ' +
+          'use an account with the read permission for all streams',
+      );
+    }
   }
 
   /** Returns nothing if the stream has just been deleted. */
@@ -109,6 +126,11 @@ export class StopCheck {
     const voters = replicas.filter(({ voter }) => voter);
     return voters.length <= 2 && voters.some(({ actorId }) => actorId === this.actor);
   }
+}
+
+function hasOnlyReplicasOf(listed: readonly StreamSummary[], { actorId, reachable, streams }: NodeStatus): boolean {
+  // An unreachable member is the one to stop. Any stream that is still available has a replica on another member.
+  return !reachable || streams === listed.filter(({ actorIds }) => actorIds.includes(actorId)).length;
 }
 
 function problemsOfMember({ actorId, reachable, quarantinedReplicas = [] }: NodeStatus): string[] {

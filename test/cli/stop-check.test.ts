@@ -1,12 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StopCheck } from '../../cli/cluster/stop-check.js';
+import { type ErrorCode, FlotillaError } from '../../src/base/index.js';
 
 /** A cluster of three with one stream, whose leader is actor 1. The check is for stopping that actor. */
 function fakeCluster() {
-  const members = [1, 2, 3].map((actorId) => ({ actorId, reachable: true, quarantinedReplicas: [] as unknown[] }));
+  const members = [1, 2, 3].map((actorId) => ({
+    actorId,
+    reachable: true,
+    streams: 1,
+    quarantinedReplicas: [] as unknown[],
+  }));
   const replicas = [1, 2, 3].map((actorId) => ({ actorId, voter: true, lag: 0 as number | null }));
-  const stream = { name: 'orders', incarnation: 'a', nextCounter: 1, replicas };
+  const stream = { name: 'orders', incarnation: 'a', nextCounter: 1, actorIds: [1, 2, 3], replicas };
   const findings: unknown[] = [];
   const client = {
     status: async () => members,
@@ -71,4 +77,20 @@ test('streams with too few replicas are reported but do not block the stop', asy
 
 test('an unknown actor is an error', async () => {
   await assert.rejects(new StopCheck(fakeCluster().client, 4).run(), { code: 'NOT_FOUND' });
+});
+
+test('a replica of an unlisted stream fails the check, unless the caller may read all streams', async () => {
+  const { client, members, stream, reasons } = fakeCluster();
+  members[1].streams = 2;
+  const failOthersWith = (code: ErrorCode): unknown =>
+    Object.assign(client, {
+      forStream: (name: string) => ({
+        stream: async () => (name === stream.name ? stream : Promise.reject(new FlotillaError(code, name))),
+        close: async () => undefined,
+      }),
+    });
+  failOthersWith('NOT_FOUND');
+  assert.deepEqual(await reasons(), []);
+  failOthersWith('PERMISSION_DENIED');
+  await assert.rejects(reasons(), { code: 'PERMISSION_DENIED', message: /read permission for all streams/ });
 });
