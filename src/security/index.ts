@@ -2,5 +2,6 @@
 
 export { CertificateAuthority } from './certificates.js';
 export { ClusterKey } from './cluster-key.js';
+export { CursorCipher } from './cursor-cipher.js';
 export { Passwords } from './passwords.js';
 export { TokenKeys } from './token-keys.js';

@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import type Jwt from 'jsonwebtoken';
 import { FlotillaError } from '../base/index.js';
 import type { ClusterKey } from './cluster-key.js';
+import { CursorCipher } from './cursor-cipher.js';
 
 /** The only accepted algorithm, so that a token cannot choose how it is verified. */
 const ALGORITHM = 'HS256';
@@ -20,11 +21,14 @@ export class TokenKeys {
    */
   private readonly newest: KeyObject;
   private readonly all: readonly KeyObject[];
+  /** @internal */
+  readonly cursors: CursorCipher;
 
   /** Signs with the first key, but accepts tokens of any key to allow key rotation. */
   constructor(first: ClusterKey, ...others: readonly ClusterKey[]) {
     this.newest = createSecretKey(first.tokenKey);
     this.all = [this.newest, ...others.map(({ tokenKey }) => createSecretKey(tokenKey))];
+    this.cursors = new CursorCipher(first.tokenKey, ...others.map(({ tokenKey }) => tokenKey));
   }
 
   /** Signs a token that expires at `expiresMs`, in UTC milliseconds, rounded down to a whole second. */

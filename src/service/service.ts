@@ -110,7 +110,6 @@ export class Service {
     this.streams = new StreamUseCases({ streams, reading, dispatcher, catalogue });
     this.groups = new GroupUseCases({ streams, reading, dispatcher, admission: this.admission, ...observer });
     this.channels = new ChannelUseCases(streams, dispatcher);
-    this.schedule = new ScheduleUseCases(dispatcher, reading);
     this.aggregates = new AggregateUseCases(dispatcher);
     this.erasures = new ErasureUseCases(streams, dispatcher, view);
     this.traces = new TraceUseCases(streams, reading, dispatcher);
@@ -123,6 +122,7 @@ export class Service {
     const tokens = { ...options.tokens, logIn };
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
+    this.schedule = new ScheduleUseCases(dispatcher, reading, tokens.keys?.cursors);
     this.projections = new ProjectionUseCases(dispatcher, { view, isSecured, storeRun: options.storeRun });
     this.webhooks = new WebhookUseCases(dispatcher, isSecured);
     const revocations = new Revocations(view, this.webhooks);

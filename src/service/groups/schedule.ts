@@ -1,6 +1,7 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { type Event, type EventId, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { type Event, type EventId, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
 import { OPERATIONS, type Operation } from '../../operations/index.js';
+import { CursorCipher } from '../../security/index.js';
 import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { actionOf, isPermitted, type Scope } from '../auth/authorize.js';
@@ -8,6 +9,7 @@ import { countOf } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from '../streams/streams.js';
+import { parseCursor, type ScheduleCursor, sealCursor } from './schedule-cursors.js';
 
 export interface ScheduleRequest {
   readonly stream: string;
@@ -42,14 +44,17 @@ export class ScheduleUseCases {
   /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
   readonly cancel: Call<CancelRequest, void>;
 
-  constructor(dispatcher: Dispatcher, reading: ReadResources) {
+  constructor(dispatcher: Dispatcher, reading: ReadResources, cipher: CursorCipher = new CursorCipher()) {
     const withReader =
       <Request, Response>(
         run: (stream: Stream, request: Request, reader: Reader, scope?: Scope) => Promise<Response>,
       ) =>
       ({ stream, scope, signal = new AbortController().signal }: StreamContext, request: Request) =>
         reading.admit(() => run(stream, request, new Reader(reading, signal), scope));
-    this.list = dispatcher.register(OPERATIONS.listScheduled, withReader(list));
+    this.list = dispatcher.register(
+      OPERATIONS.listScheduled,
+      withReader((stream, request: ScheduleRequest, reader, scope) => list(stream, request, reader, { scope, cipher })),
+    );
     this.show = dispatcher.register(OPERATIONS.getScheduled, withReader(show));
     const asProducer = dispatcher.register(OPERATIONS.cancelScheduled, withReader(cancel));
     const asOperator = dispatcher.register(OPERATIONS.cancelScheduledAsManager, withReader(cancel));
@@ -67,29 +72,37 @@ export class ScheduleUseCases {
   }
 }
 
-async function list(stream: Stream, request: ScheduleRequest, reader: Reader, scope?: Scope): Promise<ScheduledPage> {
+async function list(
+  stream: Stream,
+  request: ScheduleRequest,
+  reader: Reader,
+  { scope, cipher }: { readonly scope: Scope | undefined; readonly cipher: CursorCipher },
+): Promise<ScheduledPage> {
   const { globs = [], after = '' } = request;
   const asked = compileFilter({ globs }).namespaces;
   const namespaces = { matches: (name: string): boolean => asked.matches(name) && (scope?.matches(name) ?? true) };
-  const limit = countOf(request.limit, 'limit');
   const untilMs = performance.now() + LIMITS.scheduleSearchMs;
   const hasTime = (): boolean => performance.now() < untilMs;
-  const read = (from?: ScheduleKey) =>
-    reader.withRecords(() => stream.schedule.list({ from, namespaces, limit, hasTime }, reader));
-  let { events, next } = await read(parseCursor(after));
-  while (events.length === 0 && next !== undefined && hasTime()) ({ events, next } = await read(next));
-  // If possible, base the cursor on an event that the caller may see, so that it reveals nothing about hidden events.
-  const last = events.at(-1);
-  if (next !== undefined && last?.deliverAt !== undefined) next = [last.deliverAt, last.id.counter + 1];
+  const search = async (start: ScheduleCursor, limit: number) => {
+    const read = (from?: ScheduleKey) =>
+      reader.withRecords(() => stream.schedule.list({ ...start, from, namespaces, limit, hasTime }, reader));
+    let page = await read(start.from);
+    while (page.events.length === 0 && page.next !== undefined && hasTime()) page = await read(page.next);
+    return page;
+  };
+  const listing = JSON.stringify([stream.group.incarnation, globs, scope?.globs]);
+  const cursor = parseCursor(cipher, listing, after);
+  const { endCounter = stream.state.nextCounter } = cursor;
+  const { events, next } = await search(cursor, countOf(request.limit, 'limit'));
   const total = globs.length === 0 && scope === undefined ? (stream.state.schedule?.pending ?? 0) : undefined;
-  return { events, next: next?.join('-'), total };
-}
-
-function parseCursor(text: string): ScheduleKey | undefined {
-  if (text === '') return undefined;
-  const match = /^(\d{1,15})-(\d{1,16})$/.exec(text);
-  if (match === null) throw invalidArgument(`after: ${excerpt(text)} is not a cursor from a previous page`);
-  return [Number(match[1]), Number(match[2])];
+  if (next === undefined) return { events, next, total };
+  // `next` may be the position of a hidden event, so a restricted caller never gets it in plain text.
+  const last = events.at(-1);
+  if (last === undefined)
+    return { events, next: scope ? sealCursor(cipher, listing, { from: next, endCounter }) : next.join('-'), total };
+  const ahead = scope && (await search({ from: next }, 1));
+  const isRestHidden = ahead?.events.length === 0 && ahead.next === undefined;
+  return { events, next: isRestHidden ? undefined : `${last.deliverAt}-${last.id.counter + 1}`, total };
 }
 
 async function find(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<Event> {

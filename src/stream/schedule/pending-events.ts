@@ -29,6 +29,8 @@ export interface PendingSelection {
   /** Selects only events that are due by this time. */
   readonly dueByMs?: number;
   readonly namespaces?: Pick<NamespaceFilter, 'matches'>;
+  /** @internal Selects only events with a lower counter. */
+  readonly endCounter?: number | undefined;
   readonly limit?: number;
   /** Ends the page early when it returns false. */
   readonly hasTime?: () => boolean;
@@ -75,7 +77,7 @@ export class PendingEvents {
    */
   private async load(
     keys: readonly ScheduleKey[],
-    { namespaces, limit = Number.POSITIVE_INFINITY, hasTime }: PendingSelection,
+    { namespaces, endCounter = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY, hasTime }: PendingSelection,
   ): Promise<ReadonlyMap<ScheduleKey, Event | undefined>> {
     const loaded = new Map<ScheduleKey, Event | undefined>();
     const last: LastBatch = {};
@@ -83,7 +85,7 @@ export class PendingEvents {
     while (loaded.size < keys.length && count < limit) {
       const slice = keys.slice(loaded.size, Math.min(SLICE_GROWTH * loaded.size + 1, loaded.size + limit));
       for (const key of slice.sort((left, right) => left[1] - right[1])) {
-        const event = await this.eventOf(key, last, namespaces);
+        const event = key[1] < endCounter ? await this.eventOf(key, last, namespaces) : undefined;
         loaded.set(key, event);
         if (event !== undefined) [count, bytes] = [count + 1, bytes + sizeOf(event)];
         if (bytes >= LIMITS.scheduleBytes || hasTime?.() === false) return loaded;
