@@ -1,8 +1,9 @@
 import { runSliced, type TimeSlicer } from '../async/index.js';
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { type HashedKey, keysIn, producerIdOf } from '../event/index.js';
+import { ERASED_NAMESPACE, type HashedKey, keysIn, producerIdOf } from '../event/index.js';
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
-import { digesting, openingBody, type PackedBody } from '../wire/index.js';
+import { batchesOf, digesting, eventIn, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
+import { deadLettersIn } from './event-checks.js';
 import { type EventIndex, recordWithKey } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
@@ -37,6 +38,32 @@ export class KeyLookup {
     const { group } = this.options;
     await group.confirmReadIndex();
     return group.state.machine.producers.batch(producerIdOf(hash), 1) ?? (await this.search(hash));
+  }
+
+  /**
+   * Returns the namespaces to which a committed batch was sent, except those of erased events, and its log time.
+   * Returns neither if retention has removed it.
+   * @internal
+   */
+  async originOf({
+    index,
+    firstCounter,
+  }: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<{ namespaces: string[]; timeMs?: number }> {
+    const { group, turns } = this.options;
+    const read = async () => (index <= firstOf(group).index ? [] : await group.read(index, index, 1));
+    const [record] = await retryIfOvertaken(group, read);
+    const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
+    if (record === undefined || batch === undefined) return { namespaces: [] };
+    const body = await runSliced(turns, openingStoredBatch(batch));
+    const namespaces = new Set(body.namespaces);
+    for (const position of deadLettersIn(body)) {
+      const { namespace, metadata } = eventIn(batch, body, position);
+      namespaces.delete(namespace);
+      namespaces.add(metadata?.get('dead-namespace') ?? namespace);
+      if (turns.isDue) await turns.next();
+    }
+    namespaces.delete(ERASED_NAMESPACE);
+    return { namespaces: [...namespaces], timeMs: record.timeMs };
   }
 
   private search(hash: Uint8Array): Promise<KeyUse | undefined> {

@@ -321,6 +321,12 @@ export class StreamMachine implements StateMachine {
     return this.recentKeys;
   }
 
+  /** @internal The log time at which a recent idempotency key was used. It is too late after a long idle period. */
+  timeOfKey(hash: Uint8Array): number | undefined {
+    const usedMs = this.recentKeys?.usedMsOf(hash);
+    return usedMs === undefined ? undefined : this.state.timeMs - (this.state.producersMs - usedMs);
+  }
+
   /** Returns undefined if the producer was never opened or has been forgotten. */
   producerNamed(name: string): ProducerState | undefined {
     return this.table.withName(name);

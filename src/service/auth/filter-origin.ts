@@ -37,6 +37,6 @@ export function narrower(first: Scope | undefined, second: Scope | undefined): S
   return second === undefined || isWithin(first, second) ? first : second;
 }
 
-function isWithin(scope: Scope | undefined, outer: Scope): boolean {
+export function isWithin(scope: Scope | undefined, outer: Scope): boolean {
   return scope?.globs.every((glob) => isCoveredBy(outer, glob)) === true;
 }

@@ -35,6 +35,7 @@ import { conditionsWithin } from '../auth/query-scope.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashOfKey } from './hashed-key.js';
+import { placeWithin } from './receipt-scope.js';
 
 /** The events of a batch, in the form in which they were received. */
 export type BatchContent =
@@ -220,7 +221,10 @@ export class AppendAdmission {
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
     // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
-    return { body, receipt: this.receiptFor(stream, body, proposal, isCommand && this.storesKeys) };
+    const mayBeKey = valid.key === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
+    const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
+    const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
+    return { body, receipt: this.receiptFor(stream, body, place, isCommand && this.storesKeys) };
   }
 
   /**

@@ -5,7 +5,7 @@ import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
-import type { MembersView } from '../cluster/members.js';
+import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
 import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
@@ -22,6 +22,7 @@ import { hashOfKey } from '../produce/hashed-key.js';
 import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
+import { mayHaveReceipt } from '../produce/receipt-scope.js';
 import { findChannel } from '../read/channels.js';
 import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
 import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';
@@ -167,7 +168,7 @@ export class EventUseCases {
   }
 
   private async findReceiptHere(
-    { caller }: CallContext,
+    { caller, scope, view }: CallContext,
     request: proto.FindReceiptRequest,
   ): Promise<Receipt | undefined> {
     const { admission, streams } = this.options;
@@ -175,6 +176,10 @@ export class EventUseCases {
     const hash = hashOfKey(caller, request.idempotencyKey);
     const stream = await findStream(streams, request.stream);
     const use = await withLeaderHint(streams, stream, () => stream.keys.find(hash));
+    if (use !== undefined && scope !== undefined) {
+      const access = { caller, scope, streamName: request.stream, accounts: requireCluster(view()).state };
+      if (!(await mayHaveReceipt(stream, hash, use, access))) return undefined;
+    }
     return use && { isDuplicate: true, ...receiptOf(stream, use, use.count, await stream.deadLettersOf(use)) };
   }
 

@@ -1,0 +1,51 @@
+/** Idempotency keys belong to an account's name, which callers with different namespaces can share. */
+import { type Caller, FlotillaError } from '../../base/index.js';
+import { type Accounts, accountNamed } from '../../machine/cluster/index.js';
+import type { Proposed } from '../../machine/index.js';
+import type { Stream } from '../../stream/index.js';
+import { accountOf, accountRefOf } from '../auth/account-ref.js';
+import { namespacesFor, type Scope } from '../auth/authorize.js';
+import { isWithin } from '../auth/filter-origin.js';
+
+export interface ReceiptAccess {
+  readonly caller: Caller;
+  readonly scope: Scope;
+  readonly streamName: string;
+  readonly accounts: Accounts;
+}
+
+/**
+ * Whether the caller could have appended the batch that used a key. If its events no longer exist, that is certain only
+ * for an account that existed then and has no further namespaces. Other callers get PERMISSION_DENIED.
+ */
+export async function mayHaveReceipt(
+  stream: Stream,
+  hash: Uint8Array,
+  use: Proposed,
+  { caller, scope, streamName, accounts }: ReceiptAccess,
+): Promise<boolean> {
+  const { namespaces, timeMs = stream.state.timeOfKey(hash) } = await stream.keys.originOf(use);
+  if (namespaces.length > 0) return namespaces.every((namespace) => scope.matches(namespace));
+  const { kind, name = '' } = accountOf(accountRefOf(caller, accounts)) ?? {};
+  const account = kind === 'user' ? accountNamed(accounts.users, name) : accountNamed(accounts.apiKeys, name);
+  if (account !== undefined && (timeMs === undefined || account.createdMs <= timeMs)) {
+    const whole = { principal: caller.principal, permissions: account.permissions };
+    if (isWithin(namespacesFor(whole, 'append', streamName), scope)) return true;
+  }
+  throw new FlotillaError(
+    'PERMISSION_DENIED',
+    'idempotency_key: was already used, for events that no longer exist and may have been in other namespaces; ' +
+      'look it up with the API key or user that appended them, without narrowing its permissions',
+  );
+}
+
+/** A key that is sent as a producer stamp is matched without comparing the events, so their namespaces can differ. */
+export async function placeWithin(stream: Stream, proposal: Promise<Proposed>, scope: Scope): Promise<Proposed> {
+  const place = await proposal;
+  if (!place.isDuplicate) return place;
+  const { namespaces } = await stream.keys.originOf(place);
+  if (namespaces.length > 0 && namespaces.every((namespace) => scope.matches(namespace))) return place;
+  throw new FlotillaError('SEQUENCE_REUSED', 'the idempotency key was already used; this request appended nothing', {
+    reason: 'IDEMPOTENCY_KEY_REUSED',
+  });
+}
