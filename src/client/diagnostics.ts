@@ -53,6 +53,8 @@ async function probe(
   } catch (error) {
     const failure = toFlotillaError(error);
     if (failure.code === 'CANCELLED') throw failure;
+    // Only a node that the client has reached can report a rate limit.
+    if (failure.code === 'TOO_MANY_REQUESTS') return [];
     reason = failure.message;
   }
   const evidence = `this client cannot use its advertised address ${address} (${reason}); check its --advertise`;

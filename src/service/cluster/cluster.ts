@@ -99,8 +99,8 @@ export class ClusterUseCases {
 
   /** Returns this node's status and, unless `localOnly` is set, the status that each other member reports. */
   async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
-    // Peers request `localOnly` on behalf of a call that the receiving node has already metered.
-    authorizeCall(localOnly ? uncounted(caller) : caller, OPERATIONS.getStatus);
+    // Peers, which have no account, request `localOnly` for a call that the receiving node has already metered.
+    authorizeCall(localOnly && caller.account === undefined ? uncounted(caller) : caller, OPERATIONS.getStatus);
     const view = this.view();
     const { clusterId, self, members, cluster } = view;
     const own = ownStatus(view);
