@@ -18,6 +18,12 @@ export interface StoredFilter extends QueryTerms {
 export interface FilterOrigin {
   /** The namespaces to which that caller was restricted, if any. Requires cluster version 5. */
   readonly limitedTo?: readonly string[];
+  /**
+   * Whether callers without `manage` may add namespaces. Stored from cluster version 6. Earlier releases ignore it and
+   * apply their own rules, so it does not raise the version that a backup requires.
+   * @internal
+   */
+  readonly grows?: boolean;
 }
 
 /** A named filter on a stream. */

@@ -115,6 +115,8 @@ export type GroupChange =
       readonly position: number;
       readonly webhook?: Webhook;
       readonly limitedTo?: readonly string[];
+      /** @internal */
+      readonly grows?: boolean;
     }
   /** Updates a consumer group. Omitted fields are unchanged. */
   | {
@@ -214,7 +216,7 @@ export class ConsumerGroups {
     const group = this.groups.get(key);
     if (change.action === 'create') {
       if (group !== undefined || this.groups.size >= LIMITS.consumerGroups) return;
-      const { name, settings, position, webhook, limitedTo } = change;
+      const { name, settings, position, webhook, limitedTo, grows } = change;
       if (webhook !== undefined) {
         if (this.webhookKeys.size >= LIMITS.webhooks) return;
         this.webhookKeys.add(key);
@@ -229,6 +231,7 @@ export class ConsumerGroups {
         unparked,
         ...(webhook && { webhook, attempts: [] }),
         ...(limitedTo && { limitedTo }),
+        ...(grows !== undefined && { grows }),
       });
     } else if (group === undefined) {
       // Another client deleted the consumer group in the meantime.

@@ -70,10 +70,8 @@ export interface ProjectionFailure {
 /** The content of a `projection` record. Each change is a compare-and-set on `epoch`, which is 0 for a new name. */
 export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
   (
-    | ({ readonly action: 'begin' } & Pick<
-        Projection,
-        'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo' | 'base' | 'build' | 'skipped'
-      >)
+    | ({ readonly action: 'begin' } & FilterOrigin &
+        Pick<Projection, 'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'base' | 'build' | 'skipped'>)
     | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner' | 'host'>)
     | ({ readonly action: 'commit'; readonly expected: string } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }
@@ -196,13 +194,13 @@ function begun(
   change: ProjectionChange & { readonly action: 'begin' },
   index: LogIndex,
 ): Projection {
-  const { filter, incarnation, pending, checkpoint, limitedTo, base, build, skipped } = change;
+  const { filter, incarnation, pending, checkpoint, limitedTo, base, build, skipped, grows = found?.grows } = change;
   // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another instance.
   const { name = change.name, instance = '', leaseMs = 0, owner, host } = found ?? {};
   const lease = { epoch: index, instance, leaseMs, ...(owner && { owner }) };
   // Store `created` only under cluster version 5, in which every such change has `build` or `base`.
   const created = found === undefined && (build ?? base) !== undefined ? index : found?.created;
-  const optional = Object.entries({ limitedTo, created, base, build, skipped, host });
+  const optional = Object.entries({ limitedTo, created, base, build, skipped, host, grows });
   const given = Object.fromEntries(optional.filter(([, value]) => value !== undefined));
   return { name, filter, incarnation, generation: index, pending, checkpoint, ...lease, ...given };
 }

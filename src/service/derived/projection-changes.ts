@@ -2,9 +2,15 @@
 
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import { checkpointCounter, type Projection, type StoredFilter } from '../../machine/stream/index.js';
+import {
+  checkpointCounter,
+  type FilterOrigin,
+  type Projection,
+  type StoredFilter,
+} from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
+import { growthOf } from '../auth/filter-growth.js';
 import { originOf } from '../auth/filter-origin.js';
 import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
@@ -43,6 +49,7 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
     checkpoint: id === undefined ? '' : formatEventId(id),
     isComplete: !allowPartial,
     ...originAfter(context, found, wanted),
+    ...(given && (found === undefined || request.growFilter) && growthOf(context.view, request.growFilter)),
   });
   if (findProjection(stream, name, scope).generation < generation) throw new ConcurrentChange(name);
 }
@@ -61,7 +68,7 @@ function originIn({ limitedTo }: Origin): Origin {
   return limitedTo === undefined ? {} : { limitedTo };
 }
 
-interface Beginning extends Pick<Projection, 'name' | 'filter' | 'pending' | 'checkpoint' | 'limitedTo'> {
+interface Beginning extends Pick<Projection, 'name' | 'filter' | 'pending' | 'checkpoint'>, FilterOrigin {
   readonly isComplete: boolean;
 }
 

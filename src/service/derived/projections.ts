@@ -5,8 +5,9 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { namespacesFor, uncounted } from '../auth/authorize.js';
+import { grownProjectionFilter, growthOf } from '../auth/filter-growth.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { grownFilter, isSameFilter } from '../read/stored-filter.js';
+import { isSameFilter } from '../read/stored-filter.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
@@ -66,12 +67,13 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
     const filter = wanted ?? permittedFilter({}, scope);
     requireWhole(filter, readable);
     const start = { name, filter, pending: 'create', checkpoint: '', isComplete: false } as const;
-    if (existing === undefined) await begin(context, undefined, { ...start, ...originOf(reach, view) });
+    const origin = { ...originOf(reach, view), ...growthOf(view, request.growFilter) };
+    if (existing === undefined) await begin(context, undefined, { ...start, ...origin });
   }
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), request.joinedGeneration);
   await leases.checkOwners([find()]);
   if (wanted === undefined) requireAdoptable(`projection "${name}"`, find(), reach, 'rebuild it with another');
-  const grown = wanted && request.growFilter ? grownFilter(find().filter, wanted) : undefined;
+  const grown = wanted && request.growFilter ? grownProjectionFilter(context, find(), wanted) : undefined;
   if (grown !== undefined && grown !== find().filter) {
     requireWhole(grown, readable);
     await changeFilter(stream, find(), grown);

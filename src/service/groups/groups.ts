@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
 import { checkGroupName, grownRules, needsVersion5, type OrderRule } from '../../event/index.js';
-import type { GroupSettings } from '../../machine/stream/index.js';
+import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import {
   type Delivery,
@@ -11,6 +11,7 @@ import {
   type Settlement,
 } from '../../stream/index.js';
 import { ANY_GROUP, authorize } from '../auth/authorize.js';
+import { grownGroupFilter, growthOf } from '../auth/filter-growth.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { requireCluster } from '../cluster/members.js';
 import type { AppendAdmission } from '../produce/append-admission.js';
@@ -186,15 +187,19 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
       `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
   // An existing group ignores `start`, which retention may have removed by now.
-  if (groups.get(name) === undefined)
+  if (groups.get(name) === undefined) {
+    const hasVersion5 = (request.growFilter === true || wantsDefaultOrder(request)) && (await awaitVersion5(context));
+    const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: await withDefaultOrder(context, wanted, request),
+      settings: hasVersion5 && wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
       position: await positionOf(stream, start),
       ...originOf(scope, view),
+      ...growthOf(view, request.growFilter),
     });
-  const given = { ...request, settings: { ...settings, filter: settings.filter && filter } };
+  }
+  let given: NewGroup = { ...request, settings: { ...settings, filter: settings.filter && filter } };
   const found = groupOf(stream, name);
   let missedEvent: string | undefined;
   if (isVisible(found, scope)) {
@@ -202,6 +207,7 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
     const stored = { filter: found.settings.filter, ...found };
     if (settings.filter === undefined)
       requireAdoptable(`consumer group "${found.name}"`, stored, scope, 'change the filter of the group');
+    given = withPermittedGrowth(context, found, given);
     missedEvent = await grow(context, given);
   }
   const created = infoOf(stream, name);
@@ -215,21 +221,22 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
   throw new FlotillaError('ALREADY_EXISTS', `${conflict}${hint}`);
 }
 
-async function withDefaultOrder(
-  { view }: StreamContext,
-  wanted: GroupSettings,
-  { settings: { order, orderBy }, derivedOrderBy = [] }: NewGroup,
-): Promise<GroupSettings> {
-  if (order !== undefined || orderBy !== undefined || derivedOrderBy.length === 0) return wanted;
+function wantsDefaultOrder({ settings: { order, orderBy }, derivedOrderBy = [] }: NewGroup): boolean {
+  return order === undefined && orderBy === undefined && derivedOrderBy.length > 0;
+}
+
+/**
+ * Returns whether version 5 is active. This waits for a new cluster, which activates all versions at once. Its first
+ * consumer groups would otherwise be stored without their default order and their permission to grow.
+ */
+async function awaitVersion5({ view }: StreamContext): Promise<boolean> {
   try {
-    // In a new cluster, this waits for version 5 to become active. Its first consumer groups would otherwise get the
-    // old default order.
     await requireCluster(view()).requireVersion(VERSION_5, 'an ordering key');
+    return true;
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return wanted;
+    if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return false;
     throw error;
   }
-  return changedSettings(wanted, { orderBy: derivedOrderBy, derivedOrder: true });
 }
 
 /**
@@ -237,17 +244,28 @@ async function withDefaultOrder(
  * request conflicts with them in another way. Returns the id of a newly matching event that the consumer group has
  * already passed, if it finds one.
  */
-async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<string | undefined> {
+async function grow(context: StreamContext, request: NewGroup): Promise<string | undefined> {
+  const { stream, scope, view } = context;
   const { name, settings } = groupOf(stream, request.name);
   const grown = grownSettings(settings, request);
   if (grown === undefined) return undefined;
   if (needsVersion5(grown.filter)) await requireCluster(view()).requireVersion(VERSION_5, 'a filter with templates');
   await stream.consumers.update(name, (group) => {
-    const now = group.webhook === undefined && isVisible(group, scope) && grownSettings(group.settings, request);
+    // The consumer group may have been recreated in the meantime.
+    if (group.webhook !== undefined || !isVisible(group, scope)) return undefined;
+    const now = grownSettings(group.settings, withPermittedGrowth(context, group, request));
     return now ? { settings: now, ...(group.limitedTo && { limitedTo: group.limitedTo }) } : undefined;
   });
   const added = addedNamespaces(settings.filter, grown.filter);
   return added && (await stream.consumers.findPassed(name, added, settings.filter));
+}
+
+/** Drops a growing filter that adds nothing. Throws PERMISSION_DENIED if the caller may not add its namespaces. */
+function withPermittedGrowth(context: StreamContext, group: ConsumerGroup, request: NewGroup): NewGroup {
+  const { settings, growFilter = false } = request;
+  if (!growFilter || settings.filter === undefined) return request;
+  const grown = grownGroupFilter(context, group, changedSettings(group.settings, settings).filter);
+  return grown === group.settings.filter ? { ...request, settings: { ...settings, filter: undefined } } : request;
 }
 
 /** Returns undefined if there is nothing to add, or if the result would still not match the request. */

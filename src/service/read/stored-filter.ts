@@ -83,7 +83,13 @@ export function addedNamespaces(stored: StoredFilter, wanted: StoredFilter): Sto
   return selectsNamespaces(added) ? { ...wanted, ...added } : undefined;
 }
 
-function selectorsOf(filter: StoredFilter): Record<keyof typeof NO_NAMESPACES, readonly string[]> {
+/** Whether the filter's namespaces have the form that a typed client derives from its definitions. */
+export function hasOnlyTemplates(filter: StoredFilter): boolean {
+  const { globs, subtrees } = selectorsOf(filter);
+  return subtrees.length === 0 && globs.every((glob) => TEMPLATE.test(glob));
+}
+
+export function selectorsOf(filter: StoredFilter): Record<keyof typeof NO_NAMESPACES, readonly string[]> {
   const { globs, subtrees = [], templates = [] } = filter;
   return { globs: selectsNamespaces(filter) ? globs : [DEFAULT_GLOB], subtrees, templates };
 }

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Permission } from '../../src/base/index.js';
+import type { FilterOrigin } from '../../src/machine/stream/index.js';
+import { namespacesFor } from '../../src/service/auth/authorize.js';
+import { grownGroupFilter, growthOf } from '../../src/service/auth/filter-growth.js';
+import { type NewGroupSettings, settingsOf } from '../../src/service/groups/group-info.js';
+import { storedFilter } from '../../src/service/read/stored-filter.js';
+
+const ONE_GROUP = { groups: ['billing'] };
+const TENANT = { namespaces: ['/a/**'], ...ONE_GROUP };
+const TYPED = { orderBy: [{ namespace: '/a/orders/{id}' }], derivedOrder: true } as const;
+
+function grow(limits: Partial<Permission>, given: NewGroupSettings = {}, origin: FilterOrigin = {}): unknown {
+  const permission: Permission = { actions: ['consume'], streams: [], namespaces: [], ...limits };
+  const caller = { principal: 'worker', permissions: [permission] };
+  const access = { caller, streamName: '', scope: namespacesFor(caller, 'consume', '', 'billing') };
+  const group = { name: 'billing', settings: settingsOf({ filter: { globs: ['/a/orders/*'] }, ...given }), ...origin };
+  return grownGroupFilter(access, group, storedFilter({ globs: ['/a/pay/*'] }))?.globs;
+}
+
+test('a consumer group from before version 6 grows, unless its filter may be what confines the caller', () => {
+  for (const globs of [grow({}), grow(ONE_GROUP, TYPED), grow(TENANT, {}, { limitedTo: ['/a/**'] })])
+    assert.deepEqual(globs, ['/a/orders/*', '/a/pay/*']);
+  for (const call of [
+    () => grow(ONE_GROUP),
+    () => grow(TENANT),
+    () => grow(ONE_GROUP, {}, { limitedTo: ['/a/**'] }),
+    () => grow(ONE_GROUP, { filter: { globs: ['/a/orders/**'] }, ...TYPED }),
+    () => grow({}, TYPED, { grows: false }),
+  ])
+    assert.throws(call, { code: 'PERMISSION_DENIED' });
+});
+
+test('whether a filter grows is stored only from version 6', () => {
+  const at = (active: number) => () => ({ cluster: { isActive: (version: number) => version <= active } }) as never;
+  assert.deepEqual(
+    [growthOf(at(5), true), growthOf(at(6), true), growthOf(at(6))],
+    [{}, { grows: true }, { grows: false }],
+  );
+});
