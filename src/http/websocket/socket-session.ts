@@ -22,7 +22,7 @@ const TEXT = { type: 'string' } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;
 
 /** The schemas of client messages, by `op`. */
-const MESSAGES = {
+export const MESSAGES = {
   authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
   subscribe: {
     type: 'object',

@@ -9,7 +9,7 @@ const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespace
 
 /** The event in each stream that the caller must not see. */
 const HIDDEN: Readonly<Record<string, EventInput>> = {
-  rich: { namespace: '/secret/1', type: 'placed', parentId: '1.1', data: { total: 99 } },
+  rich: { namespace: '/secret/1', type: 'placed', parentId: '1.1', tags: ['vip'], data: { total: 99 } },
   poor: { namespace: '/x' },
 };
 
@@ -17,18 +17,27 @@ const HIDDEN: Readonly<Record<string, EventInput>> = {
 const CALLS: readonly (readonly [path: string, body?: object, condition?: object])[] = [
   ...['', 'glob=/secret/**', 'glob=/SECRET/*&ignoreCase=true', 'glob=/$parked/**', 'type=placed', 'last=2', 'limit=1']
     .concat('where=data.total=99', 'backwards=true', 'startAfter=2.1', 'endBefore=2.1', 'channel=all')
+    .concat('tag=vip', 'anyOf=[{"globs":["/secret/*"]},{"tags":["vip"]}]', 'latest=true', 'exclude=/a/*', 'endAt=2.1')
     .map((query) => [`/events?total=true&${query}`] as const),
   ...[1, 2, 3, 4, 5, 99].flatMap((at) =>
     ['', '/trace', '/trace?up=true'].map((rest) => [`/events/${at}.1${rest}`] as const),
   ),
   ...['', '/namespaces', '/namespaces?glob=/secret/*', '/channels', '/webhooks', '/groups', '/groups/wide']
     .concat('/groups/wide/parked', '/groups/own', '/groups/own/parked')
+    .concat('/groups/wide/jobs', '/groups?limit=1', '/namespaces?limit=3', '/namespaces/children', '/scheduled')
+    .concat('/namespaces/children?prefix=/secret/', '/scheduled/2.1', '/projections', '/erasures')
     .map((path) => [path] as const),
   ['/groups/wide/pull', {}],
   ['/groups/wide/ack', { acknowledge: [1] }],
   ['/groups', { name: 'new', settings: { filter: { globs: ['/secret/**'] } } }],
   ['/groups', { name: 'new', settings: { filter: { globs: ['/a/**'], ignoreCase: true } } }],
   ...['/secret/1', '/**/*', '/a/*'].map((glob) => ['/events', { namespace: '/a/9' }, { globs: [glob] }] as const),
+  ...[{ subtrees: ['/secret'] }, { anyOf: [{ globs: ['/a/*'] }, { templates: ['/secret/*'] }] }].flatMap((terms) => [
+    ['/groups', { name: 'new', settings: { filter: terms } }] as const,
+    ['/events', { namespace: '/a/9' }, terms] as const,
+  ]),
+  ['/events', { namespace: '/a/9' }, { tags: ['vip'] }],
+  ['/events', { namespace: '/a/9' }, { types: ['placed'] }],
 ];
 
 /** Parks `count` events of a consumer group and returns their namespaces. */

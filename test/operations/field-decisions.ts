@@ -1,0 +1,239 @@
+/** What each field of a request may reveal or change. Each value lists field names. */
+export interface Decisions {
+  /** Names the stream or consumer group for which the call is authorized. */
+  readonly target?: string;
+  /** Could reach beyond the caller's limits, so the handler applies them. Test it in test/features/auth. */
+  readonly checked?: string;
+  /** Selects among the results or effects that the caller gets without it. */
+  readonly narrows?: string;
+  /** Becomes part of something that the call's permission lets the caller create or change. */
+  readonly stored?: string;
+  /** Reveals at most the ids and append times of hidden events, as docs/operations/access-control.md allows. */
+  readonly position?: string;
+  /** Changes only how or when the same results are sent. */
+  readonly transport?: string;
+  /** Affects other callers, as docs/operations/access-control.md warns. */
+  readonly shared?: string;
+  /** Needs no check, because the call requires its permission for the whole stream or cluster. */
+  readonly unrestricted?: string;
+}
+
+/** By protobuf message. */
+export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
+  // Events
+  AppendRequest: { target: 'stream', checked: 'events packed producer conditions idempotency_key' },
+  ProduceRequest: {
+    target: 'stream',
+    checked: 'events packed producer conditions idempotency_key',
+    transport: 'request_id',
+  },
+  PublishRequest: { target: 'stream', checked: 'events packed' },
+  NewEvent: { checked: 'namespace', stored: 'parent_id data type content_type metadata deliver_at_ms delay_ms tags' },
+  'NewEvent.MetadataEntry': { stored: 'key value' },
+  PackedBody: { checked: 'body', transport: 'count checksum' },
+  ProducerStamp: { shared: 'producer_id epoch sequence', position: 'incarnation first_sent_ms_ago born_after' },
+  AppendCondition: {
+    checked: 'globs any_of subtrees',
+    narrows: 'exclude types tags within',
+    position: 'after erasure_generation retained_from',
+  },
+  OpenProducerRequest: { target: 'stream', shared: 'name' },
+  FindReceiptRequest: { target: 'stream', checked: 'idempotency_key' },
+  ReadRequest: {
+    target: 'stream',
+    checked: 'glob filter channel non_durable snapshot_key',
+    narrows: 'limit last latest',
+    position: 'start_after start_at end_before end_at since_ms until_ms from_now incarnation checkpoints spread',
+    transport: 'tail consistency packed backwards rows list_targets',
+  },
+  SpreadRead: { position: 'min_counter' },
+  Filter: { checked: 'globs ignore_case any_of subtrees templates', narrows: 'exclude types where tags' },
+  QueryItem: { checked: 'globs subtrees templates', narrows: 'types tags' },
+  GetRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
+  TraceRequest: { target: 'stream', checked: 'id up', narrows: 'depth limit', position: 'incarnation' },
+  ListNamespacesRequest: { target: 'stream', checked: 'glob', narrows: 'after limit' },
+  ListScheduledRequest: { target: 'stream', checked: 'globs after', narrows: 'limit' },
+  GetScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
+  CancelScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
+  MultiplexRequest: { checked: 'commands' },
+  CallCommand: { checked: 'get read', transport: 'call_id cancel credit_bytes' },
+  MultiplexProduceRequest: { checked: 'commands' },
+  ProduceCommand: { checked: 'open request', transport: 'call_id end' },
+
+  // Consumer groups
+  CreateGroupRequest: { target: 'stream name', checked: 'settings grow_filter derived_order_by', stored: 'start' },
+  GroupSettings: {
+    checked: 'filter',
+    stored: `order ack_timeout_ms max_deliveries backoff_ms backoff_max_ms max_in_flight
+      max_in_flight_per_member order_by derived_order`,
+  },
+  OrderRule: { stored: 'namespace tag' },
+  GroupStart: { position: 'after_id end since_ms incarnation' },
+  GetGroupRequest: { target: 'stream name' },
+  ListGroupsRequest: { target: 'stream', narrows: 'limit after' },
+  SetGroupRequest: { target: 'stream name', checked: 'settings' },
+  ResetGroupRequest: { target: 'stream name', stored: 'start' },
+  PauseGroupRequest: { target: 'stream name' },
+  ResumeGroupRequest: { target: 'stream name' },
+  DeleteGroupRequest: { target: 'stream name' },
+  ConsumeRequest: { checked: 'join settlement', transport: 'credit' },
+  JoinGroup: {
+    target: 'stream group',
+    checked: 'follows_changes',
+    stored: 'consumer_name',
+    position: 'incarnation',
+    transport: 'leader_only packed tracks_leases',
+  },
+  Settlement: { checked: 'append', stored: 'answers', transport: 'request_id cancel_credit' },
+  Answer: { stored: 'delivery_id done retry park extend more release hold decline' },
+  Retry: { stored: 'after_ms error' },
+  ListJobsRequest: { target: 'stream name', narrows: 'limit' },
+  RetryJobsRequest: { target: 'stream name', checked: 'ids' },
+  ParkJobsRequest: { target: 'stream name', checked: 'ids' },
+  ListParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit after_copy_id' },
+  ReplayParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit dry_run' },
+  DropParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit dry_run' },
+
+  // Projections and aggregates
+  AcquireProjectionRequest: {
+    target: 'stream',
+    checked: 'name filter create instance grow_filter',
+    stored: 'lease_ms',
+    position: 'joined_generation',
+  },
+  UpdateProjectionRequest: {
+    target: 'stream',
+    checked: 'name instance',
+    stored: 'commit release failure batch',
+    position: 'epoch',
+  },
+  CheckpointCommit: { stored: 'is_start', position: 'expected checkpoint' },
+  FailureReport: { stored: 'message is_mismatch', position: 'event_id through' },
+  RunningBatch: { stored: 'events running_ms', position: 'first_id' },
+  GetProjectionRequest: { target: 'stream', checked: 'name', position: 'wait_for' },
+  ListProjectionsRequest: { target: 'stream' },
+  ResetProjectionRequest: {
+    target: 'stream',
+    checked: 'name filter',
+    stored: 'allow_partial grow_filter',
+    position: 'start_after',
+  },
+  SkipProjectionEventRequest: { target: 'stream', checked: 'name event_id' },
+  SetProjectionFilterRequest: { target: 'stream', checked: 'name filter' },
+  DeleteProjectionRequest: { target: 'stream', checked: 'name' },
+  SaveSnapshotRequest: {
+    target: 'stream',
+    checked: 'globs filter snapshot_key',
+    stored: 'state',
+    position: 'incarnation first_counter last_id snapshot_generation',
+  },
+  DiscardSnapshotsRequest: { target: 'stream' },
+
+  // Channels and webhooks
+  CreateChannelRequest: { target: 'stream', unrestricted: 'name filter' },
+  GetChannelRequest: { target: 'stream', unrestricted: 'name' },
+  ListChannelsRequest: { target: 'stream', narrows: 'limit after' },
+  DeleteChannelRequest: { target: 'stream', unrestricted: 'name' },
+  CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret' },
+  WebhookSettings: {
+    unrestricted: `url filter order format timeout_ms max_deliveries backoff_ms backoff_max_ms on_undeliverable
+      max_redirects max_per_minute headers ids order_by`,
+  },
+  WebhookHeaders: { unrestricted: 'values' },
+  'WebhookHeaders.ValuesEntry': { unrestricted: 'key value' },
+  GetWebhookRequest: { target: 'stream', unrestricted: 'name' },
+  ListWebhooksRequest: { target: 'stream', narrows: 'limit after' },
+  SetWebhookRequest: { target: 'stream', unrestricted: 'name settings' },
+  PauseWebhookRequest: { target: 'stream', unrestricted: 'name' },
+  ResumeWebhookRequest: { target: 'stream', unrestricted: 'name' },
+  DeleteWebhookRequest: { target: 'stream', unrestricted: 'name' },
+  RotateWebhookSecretRequest: { target: 'stream', unrestricted: 'name secret overlap_ms' },
+  TestWebhookRequest: { target: 'stream', unrestricted: 'name' },
+  ListWebhookAttemptsRequest: { target: 'stream', unrestricted: 'name', narrows: 'limit' },
+
+  // Streams, erasures and backups
+  CreateStreamRequest: { target: 'stream', unrestricted: 'replicas settings' },
+  SetStreamRequest: { target: 'stream', unrestricted: 'settings' },
+  PreviewRetentionRequest: { target: 'stream', unrestricted: 'settings' },
+  StreamSettings: { unrestricted: 'max_events max_bytes max_age_ms schemas violation_policy writer' },
+  EventSchema: { unrestricted: 'glob schema' },
+  StreamWriter: { unrestricted: 'producer' },
+  ListStreamsRequest: { narrows: 'limit after' },
+  GetStreamRequest: { target: 'stream' },
+  DeleteStreamRequest: { target: 'stream' },
+  EraseRequest: {
+    target: 'stream',
+    unrestricted: 'ids filter reason dry_run',
+    narrows: 'max_events',
+    position: 'incarnation',
+  },
+  ListErasuresRequest: { target: 'stream', narrows: 'before' },
+  GetPurgeProgressRequest: { target: 'stream', position: 'incarnation' },
+  ExportErasuresRequest: { target: 'stream', narrows: 'from', position: 'incarnation' },
+  ReadLogRequest: { target: 'stream', position: 'after incarnation' },
+  LogPosition: { unrestricted: 'index term checksum' },
+  RestoreLogRequest: { unrestricted: 'start checkpoint records end' },
+  RestoreStart: { unrestricted: 'stream replicas checkpoint_bytes' },
+  RecordList: { unrestricted: 'records' },
+
+  // Cluster
+  GetStatusRequest: { checked: 'local_only' },
+  GetDiagnosticsRequest: { unrestricted: 'stalled_after_ms' },
+  GetNodeReportRequest: { unrestricted: 'stalled_after_ms' },
+  FormClusterRequest: { unrestricted: 'without_addresses' },
+  RemoveMemberRequest: { unrestricted: 'actor_id' },
+  TransferLeadershipRequest: { unrestricted: 'actor_id' },
+  DrainMemberRequest: { unrestricted: 'actor_id end' },
+  BalanceStreamsRequest: { unrestricted: 'dry_run' },
+
+  // Access
+  CreateTokenRequest: { checked: 'user password permissions lifetime_ms' },
+  Permission: { checked: 'actions streams namespaces groups' },
+  ChangePasswordRequest: { checked: 'user password', stored: 'new_password' },
+  CreateApiKeyRequest: { unrestricted: 'name permissions rate_limits' },
+  ListApiKeysRequest: { narrows: 'limit after' },
+  GetApiKeyRequest: { unrestricted: 'name' },
+  RotateApiKeyRequest: { unrestricted: 'name overlap_ms' },
+  RevokeApiKeyRequest: { unrestricted: 'name pause_webhooks' },
+  CreateUserRequest: { unrestricted: 'name password permissions rate_limits' },
+  ListUsersRequest: { narrows: 'limit after' },
+  GetUserRequest: { unrestricted: 'name' },
+  SetPasswordRequest: { unrestricted: 'name password' },
+  DeleteUserRequest: { unrestricted: 'name pause_webhooks' },
+};
+
+/** By the route's `call`. Lists only the parameters for which that gRPC call has no field of the same name. */
+export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
+  'EventService/Append': {
+    checked: 'Append-Condition source subject',
+    stored: `dataBase64 deliverAt durable specversion id time datacontenttype dataschema flotillatags
+      flotillaversion flotillametadata`,
+    transport: 'atomic',
+  },
+  'EventService/Read': { checked: 'total', narrows: 'type tag', position: 'since until onGap Last-Event-ID' },
+  'EventService/Socket': {
+    target: 'stream group',
+    checked: 'credential glob ignoreCase anyOf globs subtrees templates channel events',
+    narrows: 'exclude type types tag tags where last latest limit',
+    stored: 'consumerName acknowledge retry deliveryId afterMs error park reason release extend',
+    position: 'startAfter incarnation endBefore endAt since until fromNow onGap',
+    transport: 'op id ref credit count stop backwards',
+  },
+  'NamespaceService/ListNamespaces': { checked: 'prefix' },
+  'StreamService/CreateStream': { target: 'name', unrestricted: 'deadLetters' },
+  'StreamService/SetStream': { unrestricted: 'deadLetters' },
+  'StreamService/PreviewRetention': { unrestricted: 'deadLetters' },
+  'GroupService/CreateGroup': { position: 'startAfter since fromNow' },
+  'GroupService/ResetGroup': { position: 'startAfter since fromNow' },
+  'GroupService/Consume': { target: 'name', stored: 'acknowledge reason', narrows: 'limit', transport: 'waitMs' },
+  'GroupService/ListParked': { target: 'name', checked: 'glob', narrows: 'after' },
+  'GroupService/ReplayParked': { target: 'name', checked: 'glob', narrows: 'copyId' },
+  'GroupService/DropParked': { target: 'name', checked: 'glob', narrows: 'copyId' },
+  'GroupService/RetryJobs': { checked: 'id' },
+  'GroupService/ParkJobs': { checked: 'id' },
+  'WebhookService/CreateWebhook': { unrestricted: 'uniqueIds', position: 'startAfter since fromNow' },
+  'WebhookService/SetWebhook': { unrestricted: 'uniqueIds' },
+  'ProjectionService/ListProjections': { narrows: 'limit after' },
+  'ProjectionService/ResetProjection': { stored: 'history' },
+  'ScheduleService/ListScheduled': { checked: 'glob' },
+};
