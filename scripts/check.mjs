@@ -39,7 +39,7 @@ const CHECKS = [
     remedy: 'npm run generate',
   },
   {
-    name: 'CLI and configuration references are up to date',
+    name: 'CLI, configuration and retry references are up to date',
     command: [process.execPath, '--import', 'tsx', 'scripts/reference-docs.ts', '--check'],
     remedy: 'npm run docs',
   },

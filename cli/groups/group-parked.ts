@@ -90,7 +90,9 @@ function unparkCommand(family: Family, word: keyof typeof UNPARKING): Command {
     word,
     description,
     `${help}
-If the outcome is unknown (exit code 4), you can safely run the command again.
+If the outcome is unknown (exit code 4), run the command again to ${word} the
+events that are parked then. With --limit, list them first: a second run can
+${word} that many more.
 
 Examples:${examples}`,
   );

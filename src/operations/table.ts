@@ -259,6 +259,7 @@ export const OPERATIONS = {
     requires: [QUERIES, ORDERING_KEYS],
     audit: true,
   },
+  /** Not idempotent: a second reset repeats the events handled since the first, or skips those appended since. */
   resetGroup: {
     rpc: 'GroupService/ResetGroup',
     relayName: 'groups.reset',
@@ -267,7 +268,7 @@ export const OPERATIONS = {
     group: 'name',
     runsOn: 'stream-leader',
     confirmsLeadership: true,
-    effect: 'idempotent',
+    effect: 'write',
     audit: true,
   },
   pauseGroup: {

@@ -167,7 +167,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 
   /**
-   * Moves the consumer group to another position, from which its consumers continue.
+   * Moves the consumer group to another position, from which its consumers continue. After an `uncertain` error, check
+   * {@link info} before you call it again: a second reset can repeat or skip more events.
    *
    * @example
    * await client.group('billing').reset('beginning');
@@ -233,14 +234,17 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 
   /**
-   * Redelivers parked events with a fresh attempt count and returns their number. It is safe to retry after an
-   * `uncertain` error: no event is replayed twice.
+   * Redelivers parked events with a fresh attempt count and returns their number. After an `uncertain` error, another
+   * call replays only events that are parked then. With a `limit`, it can replay that many more.
    */
   async replayParked(selection: UnparkOptions = {}): Promise<number> {
     return await unpark(this.context, this.name, 'replayParked', selection);
   }
 
-  /** Permanently drops parked events and returns their number. */
+  /**
+   * Permanently drops parked events and returns their number. After an `uncertain` error, check {@link parked} before
+   * you repeat a call with a `limit`, which can drop that many more.
+   */
   async dropParked(selection: UnparkOptions = {}): Promise<number> {
     return await unpark(this.context, this.name, 'dropParked', selection);
   }
