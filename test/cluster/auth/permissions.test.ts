@@ -32,6 +32,7 @@ const NOTHING = new Uint8Array(0);
 /** Minimal requests for the calls that reject an empty message regardless of the caller. */
 const REQUESTS: Readonly<Record<string, Uint8Array>> = {
   'StreamService/SetStream': Uint8Array.from([0x12, 0]),
+  'StreamService/PreviewRetention': Uint8Array.from([0x12, 0]),
   'GroupService/Consume': Uint8Array.from([0x0a, 3, 0x12, 1, 0x67]),
 };
 
