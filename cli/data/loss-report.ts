@@ -25,18 +25,24 @@ export function commandText(
 }
 
 /** One indented line for each kind of loss. Empty if nothing is lost. */
-export function lossText({ missing, isEndKnown, unreadableEntries, isStateLost }: StreamLoss, last: number): string {
-  const ranges = missing.map(({ firstCounter, lastCounter }) =>
-    firstCounter === lastCounter ? firstCounter : `${firstCounter}-${lastCounter}`,
-  );
+export function lossText(loss: StreamLoss, last: number): string {
+  const { missing, lostIdempotencyKeys: keys = [], isEndKnown, unreadableEntries, isStateLost } = loss;
   const lines = [
-    ranges.length > 0 && `missing event ids, by counter: ${ranges.join(', ')}`,
+    missing.length > 0 && `missing event ids, by counter: ${rangesText(missing)}`,
+    keys.length > 0 && `lost idempotency keys, by counter: ${rangesText(keys)}; a retry appends these events again`,
     !isEndKnown && `the end of the log is unknown: any events after counter ${last} are missing`,
     unreadableEntries > 0 &&
       `unreadable log entries: ${unreadableEntries}; check the settings, consumer groups and named producers`,
     isStateLost && 'older settings, schemas, channels, consumer groups and webhooks are lost',
+    (unreadableEntries > 0 || isStateLost) && 'idempotency keys in the unreadable data may be lost too',
   ];
   return lines.map((line) => (line === false ? '' : `    ${line}\n`)).join('');
+}
+
+function rangesText(ranges: StreamLoss['missing']): string {
+  return ranges
+    .map(({ firstCounter: first, lastCounter: last }) => (first === last ? first : `${first}-${last}`))
+    .join(', ');
 }
 
 export function catalogueLossText(isComplete: boolean): string {

@@ -17,6 +17,8 @@ import {
 export interface FoundRecord {
   readonly record: LogRecord;
   readonly isIntact: boolean;
+  /** Set if the record's checksum proves that nothing but the bodies of event batches is corrupt. */
+  readonly isRestIntact?: boolean;
 }
 
 const CHECKSUM_AT = RECORD_HEADER_BYTES - 4;
@@ -29,15 +31,36 @@ export function examineRecord(bytes: Uint8Array): FoundRecord | undefined {
   if (stored === actual) return { record: openRecord(bytes), isIntact: true };
   // Unless a corrupt batch body explains the checksum mismatch, a header may be corrupt, so ids and timestamps cannot
   // be trusted.
-  if (!consistentBatches(bytes)?.some((batch) => batch.header.count > 0 && !hasIntactBody(batch))) return undefined;
+  const corrupt = consistentBatches(bytes)?.filter(isCorruptBatch) ?? [];
+  if (corrupt.length === 0) return undefined;
   const patched = Buffer.from(bytes);
   patched.writeUInt32LE(actual, CHECKSUM_AT);
   const record = openRecord(patched);
-  return { record: record.purgedBy === undefined ? { ...record, checksum: stored } : record, isIntact: false };
+  return {
+    record: record.purgedBy === undefined ? { ...record, checksum: stored } : record,
+    isIntact: false,
+    isRestIntact: checksumWithOriginalBodies(bytes, corrupt) === stored,
+  };
 }
 
-export function hasIntactBody({ header, body }: StoredBatch): boolean {
-  return crc32(body) === header.bodyChecksum;
+/** Parts without events have no checksum of their own, so they never count as corrupt. */
+export function isCorruptBatch({ header, body }: StoredBatch): boolean {
+  return header.count > 0 && crc32(body) !== header.bodyChecksum;
+}
+
+/**
+ * Computes the checksum that the record would have if these batches were intact. CRC-32 is linear, so a body affects it
+ * only through its length and its own checksum, and the batch header has both.
+ */
+function checksumWithOriginalBodies(bytes: Uint8Array, corrupt: readonly StoredBatch[]): number {
+  let checksum = crc32(bytes.subarray(0, CHECKSUM_AT));
+  let at = RECORD_HEADER_BYTES;
+  for (const { header, body } of corrupt) {
+    const end = body.byteOffset - bytes.byteOffset + body.byteLength;
+    checksum = (crc32(bytes.subarray(at, end), checksum) ^ crc32(body) ^ header.bodyChecksum) >>> 0;
+    at = end;
+  }
+  return at === bytes.byteLength ? checksum : crc32(bytes.subarray(at), checksum);
 }
 
 /** Finds the records with indexes from `first` to `last` in the files of a segment's database. */

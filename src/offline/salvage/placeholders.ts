@@ -1,7 +1,6 @@
 import { type ActorId, counter, LIMITS } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } from '../../event/index.js';
-import { batchesOf, type LogRecord, type LogTail, packBody, sealRecord } from '../../wire/index.js';
-import { hasIntactBody } from './found-records.js';
+import { type LogRecord, type LogTail, packBody, sealRecord } from '../../wire/index.js';
 
 /** Counters have no gaps, so each lost event is replaced with an empty event in this system namespace. */
 export const LOST_NAMESPACE = '/$lost';
@@ -19,18 +18,6 @@ export function placeholderRecord(tail: LogTail, term: LogTail['term'], count: n
   return resealed(tail, { kind: 'events', term, eventCount: count, timeMs: tail.timeMs }, Buffer.concat(batches));
 }
 
-/**
- * Replaces the corrupt batches of a record with placeholders. They keep their producer stamps, so that sequences have
- * no gaps. Consumer group progress and schedule updates have no separate checksum and are dropped, which can cause
- * redeliveries.
- */
-export function withPlaceholders(tail: LogTail, record: LogRecord): LogRecord {
-  const batches = batchesOf(record).map((batch) =>
-    hasIntactBody(batch) ? batch.bytes : placeholderBatch(batch.header),
-  );
-  return resealed(tail, record, Buffer.concat(batches));
-}
-
 /** Gives a record the index and chained checksum that follow `tail`. */
 export function resealed(
   tail: LogTail,
@@ -42,7 +29,7 @@ export function resealed(
   return sealRecord(tail, { kind: isEmpty ? 'no-op' : kind, ...unsealed }, (target) => target.set(payload));
 }
 
-function placeholderBatch(header: Omit<BatchHeader, 'flags' | 'bodyLength' | 'bodyChecksum'>): Uint8Array {
+export function placeholderBatch(header: Omit<BatchHeader, 'flags' | 'bodyLength' | 'bodyChecksum'>): Uint8Array {
   const event = { namespace: LOST_NAMESPACE, data: new Uint8Array(0) };
   const { body, checksum } = packBody(Array.from({ length: header.count }, () => event));
   const bytes = Buffer.concat([Buffer.alloc(BATCH_HEADER_BYTES), body]);

@@ -1,20 +1,13 @@
 import { actorId, LIMITS, term } from '../../base/index.js';
 import { readBatch } from '../../event/index.js';
-import type { CounterRange, Erased } from '../../machine/stream/index.js';
+import type { Erased } from '../../machine/stream/index.js';
 import { purgeRecord } from '../../stream/index.js';
-import { batchesOf, follows, type LogRecord, type LogTail, partsOf, tailAfter } from '../../wire/index.js';
+import { follows, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
 import { erasedBy } from '../erased-data.js';
-import { type FoundRecord, hasIntactBody } from './found-records.js';
-import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';
+import type { FoundRecord } from './found-records.js';
+import { placeholderRecord } from './placeholders.js';
 import type { LogStart, ReplicaCopy } from './replica-copy.js';
-
-/** A record of the salvaged log, with the events lost at its index. */
-export interface SalvagedRecord {
-  readonly record: LogRecord;
-  readonly missing: readonly CounterRange[];
-  /** Whether data other than events may have been lost. */
-  readonly isUnreadable: boolean;
-}
+import { type SalvagedRecord, salvagedAfter } from './salvaged-record.js';
 
 /** The most complete log of one Raft group: its most up-to-date replica, with gaps filled from the other replicas. */
 export class SalvagedLog {
@@ -74,7 +67,12 @@ export class SalvagedLog {
         const count = Math.max(0, nextCounter - tail.nextCounter - LIMITS.eventsPerBatch * (index - tail.index - 1));
         const record = placeholderRecord(tail, term(Math.max(1, tail.term)), count, actor);
         tail = tailAfter(record);
-        yield { record, missing: count === 0 ? [] : [[record.firstCounter, tail.nextCounter - 1]], isUnreadable: true };
+        yield {
+          record,
+          missing: count === 0 ? [] : [[record.firstCounter, tail.nextCounter - 1]],
+          lostKeys: [],
+          isUnreadable: true,
+        };
       }
     }
     for (let index = tail.index + 1; index <= this.best.last.index; index++) {
@@ -115,19 +113,4 @@ function lacksState({ before, state }: LogStart): boolean {
 function mayFollow(before: LogTail, record: LogRecord): boolean {
   if (record.index === before.index + 1) return follows(before, record);
   return record.term >= before.term && record.firstCounter >= before.nextCounter;
-}
-
-function salvagedAfter(tail: LogTail, { record, isIntact }: FoundRecord): SalvagedRecord {
-  if (isIntact) {
-    const chained = follows(tail, record) ? record : resealed(tail, record, record.payload);
-    return { record: chained, missing: [], isUnreadable: false };
-  }
-  const missing = batchesOf(record)
-    .filter((batch) => !hasIntactBody(batch))
-    .map(({ header }): CounterRange => [header.baseCounter, header.baseCounter + header.count - 1]);
-  return {
-    record: withPlaceholders(tail, record),
-    missing,
-    isUnreadable: partsOf(record).some(({ header }) => header.count === 0),
-  };
 }

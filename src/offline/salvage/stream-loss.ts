@@ -8,6 +8,11 @@ import type { SalvagedLog } from './salvaged-log.js';
 export interface StreamLoss {
   /** The missing events, as inclusive ranges of the counters in their ids. */
   readonly missing: readonly { readonly firstCounter: number; readonly lastCounter: number }[];
+  /**
+   * The batches whose idempotency key is lost, so that a retry appends them again. Keys are stored as hashes, so only
+   * the counters are known. Absent if there are none. Unreadable entries and a lost end may have held further keys.
+   */
+  readonly lostIdempotencyKeys?: StreamLoss['missing'];
   /** If false, an unknown number of events after the stream's last counter may also be missing. */
   readonly isEndKnown: boolean;
   /**
@@ -37,10 +42,12 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
   const { best, start, isStateLost } = log;
   const machine = StreamMachine.decode(stateAtStart(log));
   const ranges: CounterRange[] = [[0, start.before.nextCounter - 1]];
+  const keyless: CounterRange[] = [];
   let unreadable = 0;
-  for await (const { record, missing, isUnreadable } of log.records()) {
+  for await (const { record, missing, lostKeys, isUnreadable } of log.records()) {
     machine.apply(record, sha256Hex);
     ranges.push(...missing);
+    keyless.push(...lostKeys);
     if (isUnreadable) unreadable++;
   }
   const unreached = Math.max(0, best.last.index - machine.appliedIndex);
@@ -49,12 +56,17 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
     firstCounter: machine.begin.firstCounter,
     lastCounter: machine.nextCounter - 1,
     loss: {
-      missing: missing.map(([firstCounter, lastCounter]) => ({ firstCounter, lastCounter })),
+      missing: missing.map(namedRange),
+      ...(keyless.length > 0 && { lostIdempotencyKeys: keyless.map(namedRange) }),
       isEndKnown: best.isLastKnown && unreached === 0,
       unreadableEntries: unreadable + unreached,
       isStateLost,
     },
   };
+}
+
+function namedRange([firstCounter, lastCounter]: CounterRange): StreamLoss['missing'][number] {
+  return { firstCounter, lastCounter };
 }
 
 /**
