@@ -13,6 +13,9 @@ interface TableLayout {
   readonly sizes: readonly number[];
 }
 
+/** LevelDB closes a block at 4 KiB, so a much larger one holds a single large record and is not worth keeping. */
+const KEPT_BLOCK_BYTES = 16 * 1024;
+
 /**
  * Reads single values from the tables of a closed database. Opening it in LevelDB would verify every block and rewrite
  * the manifest. Returns undefined if a value could also be in a write-ahead log or in a second table.
@@ -32,16 +35,31 @@ export async function openTableReader(path: string): Promise<DatabaseReader | un
       sizes: blocks.map(({ bytes }) => bytes),
     });
   }
-  return { get: (index) => pooledReads.run(() => lookUp(layouts, index)) };
+  return new TableReader(layouts);
 }
 
-async function lookUp(layouts: readonly TableLayout[], index: number): Promise<Uint8Array | undefined> {
-  const layout = layouts.find(({ table }) => index <= table.last);
-  if (layout === undefined) return undefined;
-  const at = firstWhere(layout.lasts, (last) => last >= index);
-  const [offset, bytes] = [layout.offsets[at], layout.sizes[at]];
-  if (offset === undefined || bytes === undefined) return undefined;
-  return valueIn(await withTable(layout.table, (file) => readVerifiedBlock(file, { offset, bytes })), index);
+class TableReader implements DatabaseReader {
+  private readonly layouts: readonly TableLayout[];
+  /** Reads that follow links between small records, as those of erasures do, often stay within one block. */
+  private latest: { readonly layout: TableLayout; readonly at: number; readonly block: Uint8Array } | undefined;
+
+  constructor(layouts: readonly TableLayout[]) {
+    this.layouts = layouts;
+  }
+
+  async get(index: number): Promise<Uint8Array | undefined> {
+    const layout = this.layouts.find(({ table }) => index <= table.last);
+    if (layout === undefined) return undefined;
+    const at = firstWhere(layout.lasts, (last) => last >= index);
+    if (this.latest?.layout === layout && this.latest.at === at) return valueIn(this.latest.block, index);
+    const [offset, bytes] = [layout.offsets[at], layout.sizes[at]];
+    if (offset === undefined || bytes === undefined) return undefined;
+    const block = await pooledReads.run(() =>
+      withTable(layout.table, (file) => readVerifiedBlock(file, { offset, bytes })),
+    );
+    if (block.byteLength <= KEPT_BLOCK_BYTES) this.latest = { layout, at, block };
+    return valueIn(block, index);
+  }
 }
 
 async function withTable<Result>(table: LiveTable, read: (file: TableFile) => Promise<Result>): Promise<Result> {
