@@ -7,12 +7,14 @@ import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from 
 import type { RecordKind } from '../machine/index.js';
 import { type InitialSettings, STREAM_KIND } from '../machine/stream/index.js';
 import {
+  groupEntriesAmong,
   groupsPathOf,
   lockDirectory,
   makeDirectories,
   type NodeIdentity,
   newIdentity,
   nodePathOf,
+  withExpectedFiles,
   writeIdentity,
 } from '../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
@@ -192,7 +194,7 @@ async function fill(folder: NewNode, contents: Contents, options: RestoreOptions
     await storage.close();
   }
   await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
-  await writeIdentity(path, identity, disk);
+  await writeIdentity(path, withExpectedFiles(identity, groupEntriesAmong(await disk.list(groupsPathOf(path)))), disk);
   await disk.syncDirectory(path);
   return streams;
 }

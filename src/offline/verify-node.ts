@@ -19,7 +19,7 @@ import {
   isUnfinished,
   type JournaledRecords,
   journalPath,
-  lostReplicas,
+  lostEntries,
   readJournal,
   readQuarantineNotes,
   Tombstones,
@@ -93,12 +93,11 @@ export async function verifyNode(
           what: 'missing, but every member requires it',
           remedy: 'replace',
         });
-    for (const group of lostReplicas(names))
-      damages.push({
-        file: join(groupsPathOf(path), String(group)),
-        what: 'missing, but this node had a replica there',
-        remedy: 'replace',
-      });
+    for (const { name } of lostEntries(names, identity?.expectedFiles)) {
+      const file = join(groupsPathOf(path), name);
+      if (!damages.some((damage) => damage.file === file || damage.file === groupsPathOf(path)))
+        damages.push({ file, what: 'missing, but this node had a replica there', remedy: 'replace' });
+    }
     return {
       path,
       actor,

@@ -3,7 +3,7 @@ import { Semaphore } from '../async/index.js';
 import { FlotillaError, type GroupId, present } from '../base/index.js';
 import type { QuarantineListener, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
-import { groupIdsAmong } from './directory/index.js';
+import { type ExpectedFiles, groupIdsAmong } from './directory/index.js';
 import { isDataLoss } from './disk/index.js';
 import {
   deleteReplicaCopies,
@@ -11,9 +11,10 @@ import {
   type GroupSettings,
   type GroupStore,
   type JournaledRecords,
-  lostReplicas,
+  lostEntries,
   moveToQuarantine,
   OutdatedReplica,
+  quarantineNoteName,
   quarantineNotePath,
   type ReplicaMarkers,
   readQuarantineNotes,
@@ -38,6 +39,7 @@ export interface QuarantineOptions {
   /** Replicas that are being removed and accept no more writes. */
   readonly removing: Set<GroupId>;
   readonly held: ReplicaMarkers;
+  readonly expected: ExpectedFiles;
   readonly writer: Writer;
 }
 
@@ -59,15 +61,17 @@ export class Quarantine implements ReplicaQuarantine {
    * tombstone. Throws DATA_LOSS if the policy does not allow quarantining them.
    */
   async load(names: readonly string[]): Promise<Map<GroupId, FlotillaError>> {
-    const { settings, groupsPath, held, policy } = this.options;
+    const { settings, groupsPath, held, expected, policy } = this.options;
     const stored = groupIdsAmong(names);
     this.notes = await readQuarantineNotes(settings.disk, groupsPath, names);
     const corrupt = new Map<GroupId, FlotillaError>();
     await settings.tombstones.load(names, corrupt);
-    for (const group of [...(policy?.missing(stored) ?? []), ...lostReplicas(names)]) {
-      const lost = `${join(groupsPath, String(group))} is missing, but this node had a replica there`;
-      if (this.notes.has(group)) await held.remove(group);
-      else corrupt.set(group, new FlotillaError('DATA_LOSS', lost));
+    const required = (policy?.missing(stored) ?? []).map(String);
+    for (const { name, group } of lostEntries(names, [...required, ...expected.names])) {
+      const lost = `${join(groupsPath, name)} is missing, but this node had a replica there`;
+      if (!this.notes.has(group) || stored.includes(group)) corrupt.set(group, new FlotillaError('DATA_LOSS', lost));
+      // A crash interrupted the move to quarantine.
+      else await (name === String(group) ? held.remove(group) : expected.delete(name));
     }
     this.requireAllowed(corrupt, stored);
     return corrupt;
@@ -116,6 +120,7 @@ export class Quarantine implements ReplicaQuarantine {
     const { settings, groupsPath } = this.options;
     if (this.isClosed || !this.notes.delete(group)) return;
     await this.changing.run(async () => {
+      await this.options.expected.delete(quarantineNoteName(group));
       await settings.disk.remove(quarantineNotePath(groupsPath, group));
       await settings.disk.syncDirectory(groupsPath);
     });
@@ -176,11 +181,12 @@ export class Quarantine implements ReplicaQuarantine {
   }
 
   private move(group: GroupId, damage: FlotillaError, journaled: readonly LogRecord[]): Promise<void> {
-    const { settings, groupsPath, held, policy } = this.options;
+    const { settings, groupsPath, held, expected, policy } = this.options;
     return this.changing.run(async () => {
       const replica = { group, journaled, reason: damage.message, atMs: Math.floor(settings.clock.utcMs()) };
       const note = await moveToQuarantine(settings.disk, groupsPath, replica);
       this.notes.set(group, note);
+      await expected.add(quarantineNoteName(group));
       await settings.tombstones.remove(group);
       await held.remove(group);
       policy?.onQuarantined(group, note);

@@ -12,7 +12,7 @@ import type {
   UnfinishedGroup,
 } from '../raft-group/index.js';
 import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
-import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
+import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
 import { mergeInThread, OpenFiles } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
@@ -36,7 +36,8 @@ import { OpenDatabaseCache, type RepairContext, type RepairObserver, UNOBSERVED 
 import { stageGroup } from './staged-group.js';
 
 export interface StorageOptions {
-  readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'> & Partial<Pick<NodeDirectory, 'scrub'>>;
+  readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'> &
+    Partial<Pick<NodeDirectory, 'scrub' | 'expectedFiles'>>;
   readonly clock: Clock;
   readonly machines: MachineKinds;
   /** The disk that holds the directory. Default: {@link nodeDisk}. */
@@ -87,6 +88,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private readonly removing = new Set<GroupId>();
   /** Replicas whose creation has not completed. They have not participated in consensus. */
   private readonly unopened = new Set<GroupId>();
+  private readonly expected: ExpectedFiles;
   private readonly markers: ReplicaMarkers;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
@@ -118,14 +120,16 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     this.isDiskOk = isDiskOk;
     this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
-    this.markers = new ReplicaMarkers(disk, directory.groupsPath);
+    const expected = directory.expectedFiles ?? new ExpectedFiles();
+    this.expected = expected;
+    this.markers = new ReplicaMarkers(disk, directory.groupsPath, expected);
     this.repairContext = { source: undefined, observer, disk: { hasSpaceFor } };
     this.settings = {
       disk,
       clock,
       segmentBytes,
       machines,
-      tombstones: new Tombstones(disk, directory.groupsPath, directory.identity),
+      tombstones: new Tombstones(disk, directory.groupsPath, directory.identity, expected),
       openDatabases: new OpenDatabaseCache(clock, fail, segmentBytes),
       tableReaders: new OpenDatabaseCache(clock, fail, segmentBytes, LIMITS.tableReaders),
       indexFiles: {
@@ -140,7 +144,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     };
     const { stores } = this;
     const { writeBuffers } = this.settings.openDatabases;
-    const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
+    const writing = { disk, clock, groupsPath: directory.groupsPath, stores, expected, isDiskOk, onFailure: fail };
     this.writer = new Writer({ ...writing, writeBuffers, sharingGroups, boot: directory.identity.bootCounter });
     const { settings, removing, markers: held, writer } = this;
     this.quarantine = new Quarantine({
@@ -150,6 +154,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       stores,
       removing,
       held,
+      expected,
       writer,
     });
     this.scrubber = new Scrubber({
@@ -170,11 +175,12 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
       await this.quarantine.moveAll(corrupt, journaled);
     });
-    await this.markers.complete(names, this.groups());
-    await this.settings.tombstones.stamp();
     // Make the previous run's deletions durable. If a power failure brought a deleted file back, it would look like an
     // outdated copy.
     await this.settings.disk.syncDirectory(this.directory.groupsPath);
+    await this.expected.add(...groupEntriesAmong(await this.settings.disk.list(this.directory.groupsPath)));
+    await this.markers.complete(names, this.groups());
+    await this.settings.tombstones.stamp();
   }
 
   private async open(id: GroupId, journaled: JournaledRecords): Promise<void> {

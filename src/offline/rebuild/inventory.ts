@@ -5,7 +5,7 @@ import { type CatalogueEntry, streamOf } from '../../machine/cluster/index.js';
 import { type Boots, describeOutdated, groupIdsAmong } from '../../storage/directory/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { lostReplicas, Tombstones } from '../../storage/log/index.js';
+import { lostEntries, Tombstones } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../wire/index.js';
 import { contentOf, viewGroup } from '../group-view.js';
@@ -26,7 +26,7 @@ export interface Inventory {
   readonly survey: Survey;
   /** Whether the node's own group 0 is intact, is the most up-to-date copy and lists every stream. */
   readonly isCatalogueInPlace: boolean;
-  /** Whether the journal and the tombstones are intact, and no files of a deleted replica have reappeared. */
+  /** Whether the journal and the tombstones are intact, nothing is missing, and no deleted replica has reappeared. */
   readonly areSharedFilesIntact: boolean;
   readonly streams: readonly InventoryStream[];
   readonly lostStreams: readonly LostStream[];
@@ -77,6 +77,7 @@ export async function takeInventory({ identity }: StoppedFolder, sources: Source
   const areSharedFilesIntact =
     (await unlessDataLoss(tombstones)) === true &&
     home.journal === 'intact' &&
+    lostEntries(home.names, identity.expectedFiles).length === 0 &&
     !(await hasRemnants(home, survey, identity));
   return { sources, home, survey, isCatalogueInPlace, areSharedFilesIntact, streams, lostStreams };
 }
@@ -87,7 +88,7 @@ async function hasRemnants({ path, names }: ReplicaFolder, { state }: Survey, bo
     const { older } = await viewGroup(nodeDisk, join(path, String(group)), group, boots.stampedBoot);
     if (older !== undefined) return true;
   }
-  return lostReplicas(names).some(isDeleted);
+  return false;
 }
 
 const EMPTY_STREAM: Omit<InventoryStream, 'entry'> = {

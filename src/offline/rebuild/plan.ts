@@ -2,12 +2,14 @@ import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId } from '../../base/index.js';
 import { requireKnownFormats } from '../../migrate/index.js';
 import {
+  groupEntriesAmong,
   groupsPathOf,
   lockDirectory,
   type NewClusterPlan,
   nodePathOf,
   readCurrentIdentity,
   removePlan,
+  withExpectedFiles,
   writeIdentity,
   writePlan,
 } from '../../storage/directory/index.js';
@@ -61,7 +63,8 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   await beginNewCluster({ ...node, identity: untracked }, { clusterId, incarnations });
   // Use the newest format: the replicas may come from survivors that activated a cluster version that this node missed.
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
-  await writeIdentity(node.path, identity, node.disk);
+  const entries = groupEntriesAmong(await node.disk.list(groupsPathOf(node.path)));
+  await writeIdentity(node.path, withExpectedFiles(identity, entries), node.disk);
   await removePlan(node.disk, node.path);
 }
 

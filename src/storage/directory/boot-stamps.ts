@@ -6,7 +6,7 @@ import type { NodeIdentity } from './node-files.js';
  * so. A file with a lower stamp is a copy from before that boot.
  */
 
-export type Boots = Pick<NodeIdentity, 'bootCounter' | 'stampedBoot' | 'trackedBoot'>;
+export type Boots = Pick<NodeIdentity, 'bootCounter' | 'stampedBoot' | 'trackedBoot' | 'expectedFiles'>;
 
 /** Returns the identity to store once the current boot has stamped every file. */
 export function withStamps(identity: NodeIdentity): NodeIdentity {

@@ -28,7 +28,7 @@ export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDis
   const known = await unlessDataLoss(readKnownMembers(disk, nodePath));
   if (known !== undefined && (known.clusterId !== found.clusterId || known.self.instance !== found.instance))
     throw new FlotillaError('DATA_LOSS', `${identityPath(nodePath)} is ${older}`);
-  const { trackedBoot: _, ...untracked } = found;
+  const { trackedBoot: _, expectedFiles: __, ...untracked } = found;
   // The boots that the outdated copy lacks get new random ids, so that peers still detect the rollback.
   let identity = { ...untracked, bootCounter: Math.max(found.bootCounter, lastBoot - LIMITS.bootsRemembered) };
   while (identity.bootCounter < lastBoot) identity = withNextBoot(identity);

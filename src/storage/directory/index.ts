@@ -5,6 +5,7 @@ export { markAsCopy, requireNoCopyNote } from './copy-note.js';
 export { readCurrentIdentity } from './current-identity.js';
 export { DirectoryGuard } from './directory-guard.js';
 export { lockDirectory, lockDirectoryForReading } from './directory-lock.js';
+export * from './expected-files.js';
 export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';

@@ -24,6 +24,7 @@ import { withStamps } from './boot-stamps.js';
 import { readCurrentIdentity } from './current-identity.js';
 import type { DirectoryGuard } from './directory-guard.js';
 import { type DirectoryLock, isLockedByThisThread, lockDirectory, lockFileIn } from './directory-lock.js';
+import { ExpectedFiles, withExpectedFiles } from './expected-files.js';
 import { KnownMembers } from './known-members.js';
 import {
   groupIdsAmong,
@@ -119,12 +120,14 @@ export class NodeDirectory {
   private readonly hasPeers: boolean;
   readonly disk: Disk;
   private current: NodeIdentity;
+  private expected: ExpectedFiles;
   private readonly identityUpdates = new SerialQueue();
 
   /** @internal Use {@link openNodeDirectory}. */
   constructor(path: string, identity: NodeIdentity, { lock, guard, known, hasPeers, disk }: DirectoryParts) {
     this.path = path;
     this.current = identity;
+    this.expected = this.expecting(identity.expectedFiles);
     this.lock = lock;
     this.disk = disk;
     this.known = known;
@@ -135,6 +138,10 @@ export class NodeDirectory {
 
   get identity(): NodeIdentity {
     return this.current;
+  }
+
+  get expectedFiles(): ExpectedFiles {
+    return this.expected;
   }
 
   /** Whether this node knows of no other cluster members. */
@@ -219,6 +226,7 @@ export class NodeDirectory {
     this.watch();
     if (begun === undefined) throw found.clusterId === undefined ? why : singleNodeCorruptionError(why, this.path);
     await this.change(() => withNextBoot(begun.identity));
+    this.expected = this.expecting([]);
     return begun.quarantinePath;
   }
 
@@ -243,6 +251,10 @@ export class NodeDirectory {
     await this.lock?.release();
   }
 
+  private expecting(names: readonly string[] | undefined): ExpectedFiles {
+    return new ExpectedFiles(names, () => this.change((identity) => identity));
+  }
+
   private watch(): void {
     this.guard?.watch(lockFileIn(join(this.path, LOCK)), this.groupsPath);
   }
@@ -250,7 +262,7 @@ export class NodeDirectory {
   /** Updates run one at a time, so that none of them reverts a format upgrade. */
   private change(update: (identity: NodeIdentity) => NodeIdentity): Promise<void> {
     return this.identityUpdates.run(async () => {
-      const identity = update(this.current);
+      const identity = withExpectedFiles(update(this.current), this.expected.names);
       if (identity !== this.current) await writeIdentity(this.path, identity, this.disk);
       this.current = identity;
     });
@@ -285,6 +297,7 @@ async function establishIdentity(
   try {
     const found = await readValidIdentity(path);
     requireSameNode(path, actor, found, groups);
+    if (found === undefined && known.cluster?.self.actor === actor) throw emptiedError(path);
     identity = found ?? newIdentity(actor);
   } catch (error) {
     // A node that has lost its identity or its Raft groups resyncs, provided that it has peers.
@@ -350,6 +363,14 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
       found,
     );
   }
+}
+
+function emptiedError(path: string): LostStateError {
+  return new LostStateError(
+    `${path} belonged to a cluster, but its identity file and its data are missing: put them back; or move the ` +
+      'folder away, and then restore a backup with "flotilla restore" or start over as an empty node',
+    undefined,
+  );
 }
 
 /** Lists the actor ids in a data directory in ascending order. */

@@ -47,6 +47,8 @@ export interface NodeIdentity {
    * before 0.3.0 ran at or after `stampedBoot`.
    */
   readonly trackedBoot?: number;
+  /** The entries of `groups/` that must exist (see expected-files.ts). Absent before cluster version 6. */
+  readonly expectedFiles?: readonly string[];
   /** The cluster id, as 32 hexadecimal digits. Absent until the cluster is formed. */
   readonly clusterId?: string;
   /** The founding members that this node has promised to form a cluster with. Absent before the promise. */

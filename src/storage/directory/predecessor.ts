@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, messageOf } from '../../base/index.js';
 import type { Disk } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
+import { JOURNAL_FILE, JOURNAL_WITNESS } from './expected-files.js';
 import type { KnownCluster } from './known-members.js';
 import {
   groupIdsAmong,
@@ -48,7 +49,13 @@ export async function resync(
 ): Promise<{ readonly identity: NodeIdentity; readonly quarantinePath: string | undefined } | undefined> {
   const predecessor = predecessorOf(former, reason);
   if (predecessor === undefined) return undefined;
-  const quarantinePath = await quarantineAllGroups(nodePath, groupsPathOf(nodePath));
+  const groupsPath = groupsPathOf(nodePath);
+  // The new identity does not describe these files, but a salvage must still know that they had a journal.
+  if (former.found?.expectedFiles?.includes(JOURNAL_FILE) && (await hasEntries(groupsPath))) {
+    await nodeDisk.writeFile(join(groupsPath, JOURNAL_WITNESS), new Uint8Array(0));
+    await nodeDisk.syncDirectory(groupsPath);
+  }
+  const quarantinePath = await quarantineAllGroups(nodePath, groupsPath);
   const { format } = former.found ?? {};
   return {
     identity: { ...newIdentity(former.actor), ...(format !== undefined && { format }), predecessor },

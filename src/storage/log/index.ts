@@ -26,9 +26,9 @@ export {
 } from './journal-file.js';
 export type { NodePurge } from './log-purge.js';
 export type { Marker } from './log-recovery.js';
-export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
+export { moveToQuarantine, quarantineNoteName, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
 export { deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
-export { lostReplicas, ReplicaMarkers } from './replica-markers.js';
+export { lostEntries, ReplicaMarkers } from './replica-markers.js';
 export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
 export { scrubRound } from './scrub-round.js';
 export { Scrubber } from './scrubber.js';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
-import { areStampsRequired, type Boots, describeOutdated } from '../directory/index.js';
+import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
@@ -15,7 +15,8 @@ import { MarkerFile } from './marker-file.js';
  *     journal.marker     the journal's known length, its salt and the boot that wrote it
  *     uses-journal.new   empty; reveals the loss of both other files
  *
- * The marker is created first and removed last, and is reset to 0 before the frames are removed.
+ * The marker is created first and removed last, and is reset to 0 before the frames are removed. The identity lists
+ * the journal from before its first frame until its records are in their segments (see expected-files.ts).
  *
  * Frame layout (little-endian):
  *
@@ -33,16 +34,10 @@ import { MarkerFile } from './marker-file.js';
 export const FRAME_HEADER_BYTES = 12;
 export const ENTRY_HEADER_BYTES = 12;
 
-const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
-/**
- * An empty file that exists while the journal is in use. Release 0.1.0b deletes `*.new` files at startup, so it does
- * not leave this file behind when it replays and removes a journal.
- */
-export const JOURNAL_WITNESS = 'uses-journal.new';
-export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME, JOURNAL_WITNESS];
+export const JOURNAL_NAMES: readonly string[] = [JOURNAL_FILE, MARKER_NAME, JOURNAL_WITNESS];
 
-export const journalPath = (groupsPath: string): string => join(groupsPath, RECORDS_NAME);
+export const journalPath = (groupsPath: string): string => join(groupsPath, JOURNAL_FILE);
 export const journalMarkerPath = (groupsPath: string): string => join(groupsPath, MARKER_NAME);
 
 export interface JournalMarker {
@@ -95,7 +90,7 @@ export class JournalFile {
     const { disk, groupsPath, boot } = options;
     await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(groupsPath), { bytes: 0, salt: newSalt(), boot });
     await disk.syncDirectory(groupsPath);
-    const names = [RECORDS_NAME, JOURNAL_WITNESS];
+    const names = [JOURNAL_FILE, JOURNAL_WITNESS];
     await Promise.all(names.map((name) => disk.writeFile(join(groupsPath, name), new Uint8Array(0))));
     await disk.syncDirectory(groupsPath);
     return await JournalFile.open(options);
@@ -182,12 +177,14 @@ export async function writeJournal(disk: Disk, folder: string, journaled: Journa
  */
 export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots): Promise<JournaledRecords> {
   const [path, markerPath] = [journalPath(groupsPath), journalMarkerPath(groupsPath)];
-  const content = (await disk.readFile(path)) ?? new Uint8Array(0);
+  const stored = await disk.readFile(path);
+  const content = stored ?? new Uint8Array(0);
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
   if (marker === undefined && content.byteLength > 0)
     throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or corrupt: the journal may have lost its end`);
-  const wasInUse = (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined;
-  if (marker === undefined && wasInUse)
+  const isExpected = boots?.expectedFiles?.includes(JOURNAL_FILE) === true;
+  const wasInUse = isExpected || (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined;
+  if ((marker === undefined && wasInUse) || (stored === undefined && isExpected))
     throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
   const found = new Map<GroupId, LogRecord[]>();
   // The removal of the marker is not fsynced, so a marker with length 0 can survive later restarts.

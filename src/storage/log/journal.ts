@@ -1,6 +1,6 @@
 import { type GroupId, LIMITS } from '../../base/index.js';
 import type { Timer } from '../../raft-group/index.js';
-import type { Boots } from '../directory/index.js';
+import { type Boots, type ExpectedFiles, JOURNAL_FILE } from '../directory/index.js';
 import type { GroupStore } from './group-store.js';
 import {
   JOURNAL_NAMES,
@@ -35,6 +35,7 @@ interface Draining {
 }
 
 export interface JournalOptions extends JournalFileOptions {
+  readonly expected: ExpectedFiles;
   /** Whether the disk has enough space to write records twice. */
   readonly isDiskOk: () => boolean;
   /**
@@ -87,12 +88,14 @@ export class Journal {
     boots: Boots,
     replay: (journaled: JournaledRecords) => Promise<void>,
   ): Promise<void> {
-    const { disk, groupsPath } = this.options;
-    if (!names.some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
-    const journaled = await readJournal(disk, groupsPath, boots);
+    const { disk, groupsPath, expected } = this.options;
+    const expectedFiles = expected.names;
+    if (![...names, ...expectedFiles].some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
+    const journaled = await readJournal(disk, groupsPath, { ...boots, expectedFiles });
     // Opening the journal makes the ballast release the disk space that the replay needs.
     if (journaled.size > 0) this.file = await JournalFile.open(this.options);
     await replay(journaled);
+    await expected.delete(JOURNAL_FILE);
     await (this.file === undefined ? removeJournalFiles(disk, groupsPath) : this.removeFile());
   }
 
@@ -212,11 +215,15 @@ export class Journal {
   }
 
   private async appendEntries(entries: readonly JournalEntry[]): Promise<void> {
-    this.file ??= await JournalFile.create(this.options);
+    if (this.file === undefined) {
+      this.file = await JournalFile.create(this.options);
+      await this.options.expected.add(JOURNAL_FILE);
+    }
     await this.file.append(entries);
   }
 
   private async removeFile(): Promise<void> {
+    await this.options.expected.delete(JOURNAL_FILE);
     const { file } = this;
     this.file = undefined;
     await file?.remove();

@@ -15,8 +15,10 @@ const SUFFIX = '.quarantined';
  */
 const UNREADABLE: QuarantineNote = { reason: 'the quarantine note is corrupt', path: '', atMs: 0 };
 
+export const quarantineNoteName = (group: GroupId): string => `${group}${SUFFIX}`;
+
 export function quarantineNotePath(groupsPath: string, group: GroupId): string {
-  return join(groupsPath, `${group}${SUFFIX}`);
+  return join(groupsPath, quarantineNoteName(group));
 }
 
 /**

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { GroupId } from '../../base/index.js';
-import { groupIdsAmong } from '../directory/index.js';
+import { type ExpectedFiles, groupIdsAmong, groupOfEntry } from '../directory/index.js';
 import type { Disk } from '../disk/index.js';
 
 const SUFFIX = '.held';
@@ -11,13 +11,16 @@ const FIRST_MARKED_GROUP = 2;
 /**
  * Maintains an empty file, `groups/<id>.held`, next to each replica's directory. Without it, a node that lost the
  * directory would recreate the replica and vote as if it had never acknowledged anything. The file is created after the
- * directory and removed before it, so a crash never leaves the file alone.
+ * directory and removed before it, so a crash never leaves the file alone. From cluster version 6 on, the identity
+ * lists the directory too, which reveals the loss of both.
  */
 export class ReplicaMarkers {
   private readonly disk: Disk;
   private readonly groupsPath: string;
+  private readonly expected: ExpectedFiles;
 
-  constructor(disk: Disk, groupsPath: string) {
+  constructor(disk: Disk, groupsPath: string, expected: ExpectedFiles) {
+    this.expected = expected;
     this.disk = disk;
     this.groupsPath = groupsPath;
   }
@@ -29,12 +32,14 @@ export class ReplicaMarkers {
   }
 
   async add(group: GroupId): Promise<void> {
+    await this.expected.add(String(group));
     if (group < FIRST_MARKED_GROUP) return;
     await this.disk.writeFile(this.pathOf(group), new Uint8Array(0));
     await this.disk.syncDirectory(this.groupsPath);
   }
 
   async remove(group: GroupId): Promise<void> {
+    await this.expected.delete(String(group));
     if (group < FIRST_MARKED_GROUP) return;
     await this.disk.remove(this.pathOf(group));
     await this.disk.syncDirectory(this.groupsPath);
@@ -45,10 +50,19 @@ export class ReplicaMarkers {
   }
 }
 
-/** Returns the Raft groups that have a `.held` file but no directory. `names` is the listing of `groups/`. */
-export function lostReplicas(names: readonly string[]): GroupId[] {
-  const stored = new Set(groupIdsAmong(names));
-  return markedGroupsAmong(names).filter((group) => !stored.has(group));
+/**
+ * Returns the replicas, tombstones and quarantine notes that are `expected` or have a `.held` file, but do not exist.
+ * `names` is the listing of `groups/`.
+ */
+export function lostEntries(
+  names: readonly string[],
+  expected: readonly string[] = [],
+): { name: string; group: GroupId }[] {
+  const stored = new Set(names);
+  return [...new Set([...expected, ...markedGroupsAmong(names).map(String)])].flatMap((name) => {
+    const group = groupOfEntry(name);
+    return group === undefined || stored.has(name) ? [] : [{ name, group }];
+  });
 }
 
 function markedGroupsAmong(names: readonly string[]): GroupId[] {

@@ -24,7 +24,8 @@ export interface SalvagedJournal {
 
 /** Reads a journal past its corrupt frames, without changing it. */
 export async function salvageJournal(disk: Disk, groupsPath: string, boots?: Boots): Promise<SalvagedJournal> {
-  const content = (await disk.readFile(journalPath(groupsPath))) ?? new Uint8Array(0);
+  const content = await disk.readFile(journalPath(groupsPath));
+  if (content === undefined) return { frames: [], isComplete: false };
   const stored = (await readSlots<JournalMarker>(disk, journalMarkerPath(groupsPath)))?.newest;
   const marker = stored !== undefined && describeOutdatedJournal(stored, boots) === undefined ? stored : undefined;
   const knownBytes = marker?.bytes;

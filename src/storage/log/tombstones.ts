@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { FlotillaError, type GroupId } from '../../base/index.js';
 import { type HardState, isBehind, type LastEntry } from '../../raft/index.js';
-import { areStampsRequired, type Boots, describeOutdated, groupIdsAmong } from '../directory/index.js';
+import { areStampsRequired, type Boots, describeOutdated, ExpectedFiles, groupIdsAmong } from '../directory/index.js';
 import { type Disk, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
 
 const SUFFIX = '.tombstone';
@@ -27,9 +27,11 @@ export class Tombstones {
   private readonly disk: Disk;
   private readonly groupsPath: string;
   private readonly boots: Boots | undefined;
+  private readonly expected: ExpectedFiles;
   private readonly known = new Map<GroupId, Tombstone>();
 
-  constructor(disk: Disk, groupsPath: string, boots?: Boots) {
+  constructor(disk: Disk, groupsPath: string, boots?: Boots, expected = new ExpectedFiles()) {
+    this.expected = expected;
     this.boots = boots;
     this.disk = disk;
     this.groupsPath = groupsPath;
@@ -81,9 +83,11 @@ export class Tombstones {
     const next = { ...tombstone, lastEntry: furthest, boot: this.boots?.bootCounter };
     await replaceCheckedFile(this.disk, this.pathOf(group), next);
     this.known.set(group, next);
+    await this.expected.add(tombstoneName(group));
   }
 
   async remove(group: GroupId): Promise<void> {
+    await this.expected.delete(tombstoneName(group));
     if (this.known.delete(group)) await this.disk.remove(this.pathOf(group));
   }
 
