@@ -185,19 +185,12 @@ function listCommand(): Command {
   });
 }
 
-/**
- * Lists the erasures with each replica's purge state. Replicas purge in log order, so a replica that has purged a newer
- * erasure has also purged the older ones.
- */
+/** Lists the erasures with each replica's purge state. It polls once, because a poll waits for the slowest replica. */
 async function withReplicas(client: FlotillaClient, limit: number | undefined): Promise<Listed[]> {
-  const listed: Listed[] = [];
-  for await (const erasure of client.erasures()) {
-    const newer = listed.at(-1)?.replicas;
-    const isKnown = newer?.every(({ state }) => state === 'purged' || state === 'unreachable') === true;
-    listed.push({ erasure, replicas: isKnown ? newer : await erasure.progress() });
-    if (listed.length === limit) break;
-  }
-  return listed;
+  const erasures: Erasure[] = [];
+  for await (const erasure of client.erasures()) if (erasures.push(erasure) === limit) break;
+  const report = (await erasures[0]?.poll()) ?? [];
+  return erasures.map((erasure) => ({ erasure, replicas: erasure.progressIn(report) }));
 }
 
 const EXPORT_HELP = `Writes the ids of one stream's erased events as JSON lines. Pass the file to "flotilla

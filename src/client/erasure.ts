@@ -109,13 +109,23 @@ export class Erasure {
 
   /** Asks every replica for its progress. */
   async progress(options: CallOptions = {}): Promise<ReplicaPurge[]> {
+    return this.progressIn(await this.poll(options));
+  }
+
+  /** @internal Asks every replica how far it has purged. One report covers all erasures of the stream. */
+  async poll(options: CallOptions = {}): Promise<proto.ReplicaPurge[]> {
     if (this.id === 0) throw invalidArgument('a dry run erases nothing, so there is no purge to wait for');
     const context = this.#context;
     const request = { stream: context.stream, incarnation: this.#incarnation };
     const { replicas } = await callWithRetry(context, ERASURE, 'getPurgeProgress', request, {
       signal: signalOf(options),
     });
-    return replicas.map(({ actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem }) => {
+    return replicas;
+  }
+
+  /** @internal */
+  progressIn(report: readonly proto.ReplicaPurge[]): ReplicaPurge[] {
+    return report.map(({ actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem }) => {
       if (purgedThrough >= this.#lastIndex) return { actorId, state: 'purged', processedBytes: 0, problem: '' };
       const state = hiddenThrough >= this.#lastIndex ? 'hidden' : 'pending';
       return { actorId, state: reachable ? state : 'unreachable', processedBytes, problem };
