@@ -17,6 +17,11 @@ export function withJsonForm(metadata: Metadata): Metadata {
   return Object.defineProperty(metadata, 'toJSON', TO_JSON);
 }
 
+/** An empty Map that JSON writes in the same way as the given one. */
+export function emptyMapLike(map: object): object {
+  return Reflect.get(map, 'toJSON') === TO_JSON.value ? withJsonForm(new Map()) : new Map();
+}
+
 /** Applies {@link withJsonForm} to each Map in a property named `metadata`, because decoding yields built-in Maps. */
 export function restoreJsonForms(state: unknown): void {
   // The loop also visits the values that are added while it runs.

@@ -348,3 +348,16 @@ describe('an append condition with a non-ASCII namespace', () => {
     });
   }
 });
+
+it('warns if an encoded comma in ce-flotillatags could be part of a tag', async () => {
+  const url = await serve({ append: async () => RECEIPT });
+  const required = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/e', 'ce-type': 't' };
+  const warningFor = async (tags: string): Promise<string | null> => {
+    const response = await post(url, '{}', { ...required, 'ce-flotillatags': tags });
+    assert.equal(response.status, 201);
+    return response.headers.get('warning');
+  };
+  for (const tags of ['a%2Cb', 'a%2c%20b']) assert.match(String(await warningFor(tags)), /read as a separator/);
+  for (const tags of ['a,b', 'a%252Cb', 'a:1%2Cb', 'a%3A1%2Cb', 'a%252Cb%2Cc'])
+    assert.equal(await warningFor(tags), null);
+});

@@ -1,3 +1,5 @@
+import { emptyMapLike } from '../metadata.js';
+
 /**
  * Copies plain data deeply: objects, arrays, maps, sets, dates and typed arrays. Frozen constants keep their identity.
  * Instances of other classes may have private state, so they are shared with the original and reported to `onShared`.
@@ -45,7 +47,7 @@ function shallowCopyOf(value: object): object | undefined {
   if (prototype === null || Object.getPrototypeOf(prototype) === null)
     return isFrozenConstant(value) ? value : Object.create(prototype);
   if (prototype === Array.prototype) return [...(value as unknown[])];
-  if (prototype === Map.prototype) return new Map();
+  if (prototype === Map.prototype) return emptyMapLike(value);
   if (prototype === Set.prototype) return new Set();
   if (Buffer.isBuffer(value)) return Buffer.from(value);
   return prototype === Date.prototype || ArrayBuffer.isView(value) ? structuredClone(value) : undefined;

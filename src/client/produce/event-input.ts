@@ -2,16 +2,19 @@ import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   checkNewEvent,
   type EventId,
+  fitsTemplate,
   type NewEvent,
   parseEventId,
   sizeOf,
   textsFrom,
   VERSION_KEY,
+  withDataVersion,
   withTags,
 } from '../../event/index.js';
 import { encodePayload, invalidPayload, scheduleFrom } from '../../wire/index.js';
 import { isMetadata, type Metadata, mapOf } from '../metadata.js';
 import { type KindsOf, optionsCheck } from '../option-check.js';
+import { checkTypedCopy, contentTypeOf, ORIGIN_KEYS, type Origin } from './typed-copy.js';
 
 /** An event to append. */
 export interface EventInput {
@@ -57,29 +60,20 @@ const KINDS: KindsOf<EventInput> = {
 };
 
 /** The keys that an event has when it is read, in its plain, typed and JSON forms. */
-const READ_KEYS = [
-  'id',
-  'timestamp',
-  'timestampMs',
-  'counter',
-  'actor',
-  'durable',
-  'template',
-  'params',
-  'dataVersion',
-];
+const READ_KEYS = ['id', 'timestampMs', 'counter', 'actor', 'durable', 'params', ...ORIGIN_KEYS];
 const INTERNAL_KEYS = ['source', 'position'];
 export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];
 
 const checkKeys = optionsCheck<EventInput>(KINDS, { echoed: READ_KEYS });
 const checkKeysOfRead = optionsCheck<EventInput>(KINDS, { echoed: EVENT_KEYS });
 
-/** Throws INVALID_ARGUMENT if part of the event would be dropped. */
+/** Throws INVALID_ARGUMENT if part of the event would be dropped or change its meaning. */
 export function checkEventKeys(input: unknown, field: string): asserts input is object {
   if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: must be an object`);
   // This runs for every event, and comparing the usual keys is several times faster than the general check.
   let isUsual = 'namespace' in input;
-  for (const key in input) isUsual &&= key === 'namespace' || key === 'data' || key in KINDS;
+  for (const key in input)
+    isUsual &&= key === 'namespace' || key === 'data' || key in KINDS || key === 'template' || key === 'dataVersion';
   if (isUsual) return;
   const isRead = 'counter' in input && 'position' in input;
   if (isRead && !('data' in input))
@@ -87,6 +81,7 @@ export function checkEventKeys(input: unknown, field: string): asserts input is 
       `${field}: spreading an Event does not copy its data; pass data and the other fields by name`,
     );
   (isRead ? checkKeysOfRead : checkKeys)(input, field);
+  checkTypedCopy(input as EventInput, field);
 }
 
 /** The approximate per-event overhead of an encoded batch, in bytes. */
@@ -105,14 +100,14 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
   checkInput(input, field);
   const { data } = input;
   const isValue = data !== undefined && typeof data !== 'string' && !(data instanceof Uint8Array);
-  const contentType = input.contentType || (isValue ? 'application/json' : undefined);
+  const contentType = contentTypeOf(input) || (isValue ? 'application/json' : undefined);
   const event: NewEvent = {
     namespace: input.namespace,
     data: isValue ? written(data, contentType, field) : dataOf(data, field),
     parentId: input.parentId === undefined ? parentId : parseEventId(input.parentId, `${field}.parentId`),
     type: input.type || undefined,
     contentType,
-    metadata: metadataOf(input),
+    metadata: metadataOf(input, field),
   };
   if (input.tags !== undefined) withTags(event, textsFrom(input.tags, `${field}.tags`));
   checkTypes(event, field);
@@ -159,7 +154,7 @@ export function checkCallSize(events: readonly NewEvent[]): number {
 /** Untyped callers can pass anything. Rejects input that would otherwise throw something other than a FlotillaError. */
 function checkInput(input: unknown, field: string): void {
   checkEventKeys(input, field);
-  if ('durable' in input && input.durable === false && !('timestamp' in input))
+  if ('durable' in input && input.durable === false && !('timestamp' in input && input.timestamp !== null))
     throw invalidArgument(`${field}.durable: this call stores events; use publish() for non-durable ones`);
   const { parentId, metadata }: { readonly parentId?: unknown; readonly metadata?: unknown } = input;
   if (parentId !== undefined) checkText(parentId, field, 'parentId');
@@ -200,11 +195,12 @@ function dataOf(data: string | Uint8Array | undefined, field: string): Uint8Arra
   return Buffer.from(data, 'utf8');
 }
 
-/** The copy of a typed event keeps its version even if its metadata was replaced or emptied. */
-function metadataOf(input: EventInput & { readonly dataVersion?: unknown }): Metadata | undefined {
+/** The copy of a draft or a typed event keeps its version even if its metadata was replaced or emptied. */
+function metadataOf(input: EventInput & Origin, field: string): Metadata | undefined {
   const { metadata, dataVersion } = input;
   const map = metadata && mapOf(metadata);
-  if (typeof dataVersion === 'number' && dataVersion > 1 && 'template' in input && map?.has(VERSION_KEY) !== true)
-    return new Map(map).set(VERSION_KEY, String(dataVersion));
-  return map?.size === 0 ? undefined : map;
+  const given = map?.size === 0 ? undefined : map;
+  if (dataVersion === undefined || !fitsTemplate(input.namespace, input.template)) return given;
+  // A program that migrates the events it has read sets their new version by hand.
+  return input.timestamp && given?.has(VERSION_KEY) ? given : withDataVersion(given, dataVersion, field);
 }

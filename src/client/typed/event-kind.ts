@@ -1,30 +1,35 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt, type NewEvent, VERSION_KEY } from '../../event/index.js';
+import { COMPATIBLE_KEY, excerpt, type NewEvent, VERSION_KEY, withDataVersion } from '../../event/index.js';
 import { decodePayload, encodePayload, invalidPayload } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { isMetadata, type Metadata, mapOf, recordOf } from '../metadata.js';
 import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
+import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin, STRING_TYPE } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
 import { warnOnce } from '../warnings.js';
 import type { TypedEvent } from './event-types.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
-import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.js';
-import { type StoredData, storedData } from './stored-data.js';
+import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema, validate } from './standard-schema.js';
+import { changesAgain, isJsonValue, type StoredData, storedData } from './stored-data.js';
 import { type TagValues, tagOf, tagsOf } from './tag-values.js';
 import { type VersionOptions, Versions, versionOf } from './versions.js';
 
 const JSON_TYPE = 'application/json';
 
-/**
- * The content type of a draft or a typed event whose data is a string. Untyped writers store a string as it is, so
- * readers must not parse it. The typed client recognizes the parameter and stores JSON, as for any other data.
- */
-const STRING_TYPE = 'text/plain; flotilla=string';
-
 /** An event to append, which may be the copy of one that was read. */
-type Input = EventInput & { readonly [Key in 'template' | 'timestamp' | 'dataVersion']?: unknown };
+type Input = EventInput & Origin;
+
+/**
+ * Marks the JSON of a draft of version 1, which would otherwise look like new data to a later version. Such drafts can
+ * be sent to nodes and clients of 0.3.0, which accept and ignore `timestamp`, but do not know `dataVersion`.
+ */
+const FIRST_VERSION_JSON: PropertyDescriptor = {
+  value(this: EventInput): Input {
+    return { ...this, timestamp: null };
+  },
+};
 
 /** The schema of a definition. A definition without `data` accepts only undefined. */
 export type SchemaOrNone<Schema> = Schema extends StandardSchema ? Schema : StandardSchema<undefined>;
@@ -137,25 +142,26 @@ export class EventKind {
     const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
     const metadata = isConvertible ? recordOf(stamped) : stamped;
     const draft = this.described(input, metadata, field, () => this.stored(input, field).output);
-    if (typeof input.data !== 'string' || input.contentType !== undefined) return draft;
-    return Object.assign(draft, { contentType: STRING_TYPE });
+    if (typeof input.data === 'string' && input.contentType === undefined)
+      Object.assign(draft, { contentType: STRING_TYPE });
+    if (this.versions.current === 1) return Object.defineProperty(draft, 'toJSON', FIRST_VERSION_JSON);
+    return Object.assign(draft, { template: this.template.text, dataVersion: this.versions.current });
   }
 
   /** Like {@link describe}, and encodes the data after validating it in the form in which readers will see it. */
   encode(input: Input, field: string): EventInput {
-    const kept = this.metadataOfOtherVersion(input);
+    const kept = this.metadataOfOtherVersion(input, field);
     const { data, output } = kept === undefined ? this.stored(input, field) : this.storedAsGiven(input, kept, field);
     return Object.assign(
       this.described(input, kept ?? this.versions.stamp(input.metadata), field, () => output),
       { data, contentType: data && storedTypeOf(input) },
-      input.dataVersion !== undefined && { dataVersion: undefined },
     );
   }
 
   /** Throws if the data is invalid. `metadata` is that of the event, which decodes it on every access. */
   decode(event: Event, params: Record<string, string>, metadata: Metadata): TypedEvent {
     const { id, namespace, type, tags, parentId, timestamp, deliverAt } = event;
-    const data = this.dataOf(event, metadata);
+    const { input, output: data } = this.dataOf(event, metadata);
     const typed = {
       id,
       template: this.template.text,
@@ -171,13 +177,17 @@ export class EventKind {
     };
     const contentType = contentTypeOfCopy(data, event.contentType);
     if (contentType !== undefined) Object.assign(typed, { contentType });
+    if (metadata.size > Number(metadata.has(VERSION_KEY)) + Number(metadata.has(COMPATIBLE_KEY)))
+      Object.assign(typed, { hasMetadata: true });
+    if (changesAgain(this.schema, input, data, storedTypeOf({ contentType })))
+      Object.assign(typed, { outputChecksum: checksumOf(data) });
     return deliverAt === undefined ? typed : { deliverAt, ...typed };
   }
 
   /** The names that the definition derives for an event, also those without a value. Undefined if it is invalid. */
   tagNamesOf(event: NewEvent): string[] | undefined {
     try {
-      const data = this.dataOf(event, event.metadata ?? new Map());
+      const data = this.dataOf(event, event.metadata ?? new Map()).output;
       return Object.keys(this.tags?.({ params: this.match(event.namespace.split('/')) ?? {}, data }) ?? {});
     } catch {
       // An untyped client can append data that the definition does not accept.
@@ -185,25 +195,40 @@ export class EventKind {
     }
   }
 
-  private dataOf({ data, contentType }: Event | NewEvent, metadata: Event['metadata']): unknown {
+  private dataOf(
+    { data, contentType }: Pick<NewEvent, 'data' | 'contentType'>,
+    metadata: Metadata,
+  ): { input: unknown; output: unknown } {
     const isEmpty = data.byteLength === 0 && contentType === undefined;
     const stored = isEmpty ? undefined : decodePayload(data, contentType ?? JSON_TYPE);
-    return this.versions.upgrade(stored, metadata, this.schema);
+    return this.versions.upgrade(stored, metadata, (input) => ({ input, output: validate(this.schema, input) }));
   }
 
   /**
    * Recognizes a draft, or the JSON of a typed event, that another version of this definition created. The version in
    * any other input is taken to be copied from an unrelated event, and says nothing about the data.
    */
-  private metadataOfOtherVersion({ template, type, timestamp, dataVersion, metadata }: Input): Metadata | undefined {
-    if (metadata instanceof Map || !isMetadata(metadata)) return undefined;
-    const isDraft = timestamp === undefined && type !== undefined && type === this.type;
-    const isRead = typeof timestamp === 'string' && template === this.template.text;
-    if (!isDraft && !isRead) return undefined;
-    const given = mapOf(metadata);
-    const version = isRead ? dataVersion : given.get(VERSION_KEY);
-    if (version === undefined || Number(version) === this.versions.current) return undefined;
-    return String(version) === String(versionOf(given)) ? given : new Map(given).set(VERSION_KEY, String(version));
+  private metadataOfOtherVersion(input: Input, field: string): Metadata | undefined {
+    const version = this.versionOfCopy(input);
+    if (version === undefined || version === this.versions.current) return undefined;
+    const { metadata = {} } = input;
+    return isMetadata(metadata) ? withDataVersion(mapOf(metadata), version, field) : undefined;
+  }
+
+  private versionOfCopy({ template, type, timestamp, dataVersion, metadata }: Input): unknown {
+    if (timestamp instanceof Date) return undefined;
+    if (template !== undefined) return template === this.template.text ? dataVersion : undefined;
+    if (timestamp === null) return 1;
+    if (type === undefined || type !== this.type || metadata instanceof Map) return undefined;
+    // The default type suggests a draft that was stored field by field, or by 0.3.0.
+    if (isMetadata(metadata) && VERSION_KEY in metadata) return versionOf(mapOf(metadata));
+    if (this.versions.current > 1)
+      warnOnce(
+        `a ${this.template.text} event looks like a draft without a version, and is stored as version ` +
+          `${this.versions.current}; append drafts of version 1 with the untyped client, ` +
+          'and create new events with event()',
+      );
+    return undefined;
   }
 
   /** Encodes the data of another version unchanged, after checking that this definition can read it. */
@@ -216,7 +241,8 @@ export class EventKind {
     try {
       const contentType = storedTypeOf(input);
       const data = input.data === undefined ? undefined : encodePayload(input.data, contentType);
-      return { data, output: this.versions.upgrade(data && decodePayload(data, contentType), metadata, this.schema) };
+      const stored = data && decodePayload(data, contentType);
+      return { data, output: this.versions.upgrade(stored, metadata, (each) => validate(this.schema, each)) };
     } catch (error) {
       throw invalidPayload(`${field}.data`, error);
     }
@@ -249,18 +275,21 @@ export class EventKind {
       const values = this.tags({ params: this.match(input.namespace.split('/')) ?? {}, data: dataOf() });
       tags = [...new Set([...(given ?? []), ...tagsOf(values, `${this.template.text}.tags`)])];
     }
-    return Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
+    const event = Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
+    for (const key of ORIGIN_KEYS) if (key in event) Reflect.set(event, key, undefined);
+    return event;
   }
 }
 
-function storedTypeOf({ contentType = JSON_TYPE }: EventInput): string {
+function storedTypeOf(input: Omit<Input, 'namespace'>): string {
+  const contentType = contentTypeOf(input) ?? JSON_TYPE;
   return contentType === STRING_TYPE ? JSON_TYPE : contentType;
 }
 
 /** The content type with which decoded data can be appended again, or undefined if the default will do. */
 function contentTypeOfCopy(data: unknown, stored: string | undefined): string | undefined {
   if (typeof data === 'string') return STRING_TYPE;
-  if (stored === undefined || stored === JSON_TYPE) return undefined;
+  if (stored === undefined || stored === JSON_TYPE || isJsonValue(data)) return undefined;
   // A schema or an upcast may have turned text or bytes into a value that their content type cannot encode.
   const isBytes = data instanceof Uint8Array;
   if (/msgpack/i.test(stored)) return isBytes ? 'application/octet-stream' : stored;

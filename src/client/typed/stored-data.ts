@@ -40,6 +40,34 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   return stored ?? { data: input, output, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };
 }
 
+/** Whether the schema would accept its own output, if that were stored, and turn it into another value. */
+export function changesAgain(schema: StandardSchema, input: unknown, output: unknown, contentType: string): boolean {
+  if (isTakenFrom(output, input)) return false;
+  try {
+    const again = schema['~standard'].validate(decodePayload(encodePayload(output, contentType), contentType));
+    return !(again instanceof Promise) && again.issues === undefined && !isDeepStrictEqual(again.value, output);
+  } catch {
+    // The output has no encoding or is not valid input, so a copy fails visibly.
+    return false;
+  }
+}
+
+/** Spares most reads the second pass: true if the schema only stripped keys and parsed dates. */
+function isTakenFrom(output: unknown, input: unknown): boolean {
+  if (output === input) return true;
+  if (output instanceof Date) return typeof input === 'string' && output.getTime() === Date.parse(input);
+  if (Array.isArray(output) && Array.isArray(input))
+    return output.length === input.length && output.every((each, at) => isTakenFrom(each, input[at]));
+  if (!isPlain(output) || !isPlain(input)) return false;
+  for (const key in output) if (!isTakenFrom(output[key], input[key])) return false;
+  return true;
+}
+
+export function isJsonValue(value: unknown): boolean {
+  if (Array.isArray(value) || isPlain(value)) return Object.values(value).every(isJsonValue);
+  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+}
+
 function isPlain(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }

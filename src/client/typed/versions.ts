@@ -2,7 +2,6 @@ import { invalidArgument, messageOf } from '../../base/index.js';
 import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
 import { isMetadata, type Metadata, mapOf, withJsonForm } from '../metadata.js';
 import type { EventInput } from '../produce/event-input.js';
-import { type StandardSchema, validate } from './standard-schema.js';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
 export type Upcast<Next = unknown> = { upcast(data: unknown): Next }['upcast'];
@@ -73,10 +72,10 @@ export class Versions {
     return versionOf(metadata) > this.current && !(Number(metadata.get(COMPATIBLE_KEY)) <= this.current);
   }
 
-  /** Converts stored data to the current version, and returns the output of that version's schema. */
-  upgrade(stored: unknown, metadata: Metadata, schema: StandardSchema): unknown {
+  /** Converts stored data to the current version, and passes it to `parse`, which runs that version's schema. */
+  upgrade<Parsed>(stored: unknown, metadata: Metadata, parse: (data: unknown) => Parsed): Parsed {
     const version = versionOf(metadata);
-    if (version >= this.current) return validate(schema, stored);
+    if (version >= this.current) return parse(stored);
     if (Number.isNaN(version)) throw new TypeError(`the metadata ${VERSION_KEY} is not a positive integer`);
     let data = stored;
     for (const [at, upcast] of this.upcasts.slice(version - 1).entries())
@@ -86,7 +85,7 @@ export class Versions {
         throw new TypeError(`the upcast from version ${version + at} failed: ${messageOf(cause)}`, { cause });
       }
     try {
-      return validate(schema, data);
+      return parse(data);
     } catch (cause) {
       const problem = `the upcast from version ${version} to ${this.current} returned invalid data`;
       throw new TypeError(`${problem}: ${messageOf(cause)}`, { cause });

@@ -13,6 +13,7 @@ import {
 import type { Logger } from '../../raft-group/index.js';
 import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
+import { cloudEventWarning } from '../../wire/index.js';
 import { acceptsEventStream } from '../events/read.js';
 import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';
@@ -86,6 +87,7 @@ export class RequestHandler {
   private readonly calls = new Set<Call>();
   /** The connections for which `onConnected` has been called. */
   private readonly reportedSockets = new WeakSet<Socket>();
+  private hasLoggedWarning = false;
 
   constructor(options: RequestHandlerOptions) {
     this.options = options;
@@ -144,6 +146,7 @@ export class RequestHandler {
       this.fail(error, reply, route.path);
       return;
     }
+    this.warnAbout(request, response);
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
     const address = socket.remoteAddress ?? '';
@@ -154,6 +157,15 @@ export class RequestHandler {
       );
     else await this.call({ route, reply, parts, socket, accept });
     body.close();
+  }
+
+  /** Also logs the first warning, because few senders look at the headers of a successful response. */
+  private warnAbout({ headers, socket }: IncomingMessage, response: ServerResponse): void {
+    const warning = cloudEventWarning(headers);
+    if (warning === undefined) return;
+    response.setHeader('Warning', `299 - "${warning}"`);
+    if (!this.hasLoggedWarning) this.options.logger.warn({ peer: socket.remoteAddress }, warning);
+    this.hasLoggedWarning = true;
   }
 
   /** Authenticates the caller and runs an API route. */

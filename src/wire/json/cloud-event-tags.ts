@@ -23,6 +23,11 @@ export function withProtectedCommas(header: string): string {
   return /[,: ]/.test(header) ? header.replace(/%2C/gi, '%252C') : header;
 }
 
+/** Whether a header, such as `a%2Cb`, has an encoded comma and no sign of whether its sender encodes separators. */
+export function hasAmbiguousComma(header: string): boolean {
+  return /%2C/i.test(header) && !/[,: ]|%3A|%252[C5]/i.test(header);
+}
+
 /** `trim` would also remove other white space, which is written unescaped. */
 function withoutBlanks(text: string): string {
   let [start, end] = [0, text.length];

@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import { excerpt, isVersionText, type NewEvent, parseEventId, type Schedule, VERSION_KEY } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
-import { tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.js';
+import { hasAmbiguousComma, tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';
 import { valueText } from './json-keys.js';
@@ -113,6 +113,13 @@ export function newEventFromHeaders(headers: Headers, data: Uint8Array): NewEven
     attributes.set('datacontenttype', contentType);
   }
   return eventOf(attributes, data, [], (name) => HEADER_PREFIX + name);
+}
+
+/** A warning if the headers are valid, but their sender may have meant something else. */
+export function cloudEventWarning(headers: Headers): string | undefined {
+  const tags = headers['ce-flotillatags'];
+  if (typeof tags !== 'string' || !hasAmbiguousComma(tags) || !isCloudEvent(headers)) return undefined;
+  return 'ce-flotillatags: %2C is read as a separator; write a plain comma between tags, and %252C within a tag';
 }
 
 /** Builds an event from CloudEvent attributes. `place` returns an attribute's name for error messages. */

@@ -4,11 +4,13 @@ import {
   type Event,
   type EventId,
   excerpt,
+  fitsTemplate,
   formatEventId,
   type NewEvent,
   type NonDurableEvent,
   parseEventId,
   textsFrom,
+  withDataVersion,
   withTags,
 } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
@@ -103,6 +105,9 @@ const KEYS = [
   'delayMs',
 ];
 
+/** The further keys of a versioned draft of the typed client. They are valid only together. */
+const DRAFT_KEYS = ['template', 'dataVersion'];
+
 /**
  * Parses one line of JSON as an event to append, which must still pass `checkNewEvent`. A line without a namespace uses
  * `defaultNamespace`. Throws INVALID_ARGUMENT, naming the key and `field`, such as `line 3`.
@@ -159,18 +164,21 @@ function eventRecord(line: string, field: string, defaultContentType?: string): 
 }
 
 function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
+  const isDraft = DRAFT_KEYS.every((key) => record.has(key));
   for (const key of record.keys()) {
-    if (!KEYS.includes(key))
+    if (!KEYS.includes(key) && !(isDraft && DRAFT_KEYS.includes(key)))
       throw invalidArgument(`${field}: the key ${excerpt(key)} is unknown: use ${KEYS.join(', ')}`);
   }
   const namespace = textOf(record, 'namespace', field) ?? defaultNamespace;
   if (namespace === undefined) throw invalidArgument(`${field}.namespace: is missing`);
+  const metadata = metadataOf(record, field);
+  const isVersioned = isDraft && fitsTemplate(namespace, textOf(record, 'template', field));
   const event: NewEvent = {
     namespace,
     parentId: idOf(record, 'parentId', field),
     type: textOf(record, 'type', field),
     contentType: textOf(record, 'contentType', field),
-    metadata: metadataOf(record, field),
+    metadata: isVersioned ? withDataVersion(metadata, record.get('dataVersion'), field) : metadata,
     data: dataOf(record, field),
   };
   withTags(event, textsFrom(record.get('tags') ?? [], `${field}.tags`));

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventInput } from '../../../src/client/index.js';
+import { newEventFromJson } from '../../../src/wire/index.js';
 import { anyMetadata, anyTags } from '../../support/event-attributes.js';
 import { fc } from '../../support/fast-check.js';
 import { withTestCluster } from '../../support/in-memory.js';
@@ -25,6 +26,7 @@ test('either client appends a copy of a draft or an event with its version, tags
   withTestCluster({}, async ({ client }) => {
     const warnings = captureWarnings(context);
     const store = client.typed(v2);
+    let hasLost = false;
     const anyCase = fc.record({
       metadata: anyMetadata,
       tags: anyTags,
@@ -45,9 +47,12 @@ test('either client appends a copy of a draft or an event with its version, tags
         const read = await store.get((await writer.produce(copy as never)).id);
         assert.deepEqual([read.data, read.tags, read.metadata], [{ price: 500 }, tags, expected]);
       }
+      hasLost ||= isEmptied && metadata.size > 0;
+      assert.equal(warnings.length, Number(hasLost));
     });
     await fc.assert(property, { numRuns: scaled(80, 3000) });
-    assert.deepEqual(warnings, []);
+    assert.equal(warnings.length, 1);
+    assert.match(String(warnings[0]), /has lost its metadata/);
   })());
 
 test(
@@ -124,5 +129,100 @@ test(
       assert.equal(JSON.stringify(await history.read()), '[{"metadata":{"user":"u7"}}]');
       return isRestored;
     });
+  }),
+);
+
+test(
+  'a draft keeps its version if its metadata is replaced',
+  withTestCluster({}, async ({ client }) => {
+    const draft = v2.event(PRICED, { id: 1 }, { price: 500 });
+    for (const metadata of [undefined, { user: 'u7' }, { 'flotilla-version': '3' }]) {
+      const copy = json({ ...draft, metadata });
+      assert.equal(newEventFromJson(JSON.stringify(copy), 'line 1').metadata?.get('flotilla-version'), '2');
+      for (const writer of [client, client.typed(v2), client.typed(v3)])
+        assert.equal((await client.typed(v3).get((await writer.produce(copy)).id)).data.price, 5000);
+    }
+    const other = await client.produce({ ...draft, namespace: '/audit', metadata: undefined });
+    assert.equal((await client.get(other.id)).metadata.size, 0);
+    for (const dataVersion of [0, '2', 1.5])
+      await assert.rejects(client.produce({ ...draft, dataVersion } as never), /dataVersion: must be a positive/);
+  }),
+);
+
+test('a newer client keeps the version of any stored draft, and warns if it cannot tell', (context) =>
+  withTestCluster({}, async ({ client }) => {
+    const warnings = captureWarnings(context);
+    const store = client.typed(v3);
+    const priceOf = async (input: unknown) => (await store.get((await store.produce(input as never)).id)).data.price;
+    for (const options of [{}, { type: 'own' }]) {
+      const first = json(v1.event(PRICED, { id: 1 }, { price: 5 }, options));
+      const second = json(v2.event(PRICED, { id: 1 }, { price: 500 }, options));
+      const bare = json(defineEvents({ [PRICED]: data }).event(PRICED, { id: 1 }, { price: 5 }, options));
+      for (const draft of [first, second, bare]) {
+        assert.equal(await priceOf(draft), 5000);
+        assert.equal(await priceOf(v3.event(PRICED, { id: 1 }, { price: 7 }, draft)), 7);
+      }
+      assert.equal(await priceOf({ namespace, data: { price: 7 }, ...options }), 7);
+    }
+    const released = { namespace, data: { price: 5 }, type: 'items.priced' };
+    assert.deepEqual(v1.event(PRICED, { id: 1 }, { price: 5 }), released);
+    assert.equal(warnings.length, 0);
+    await priceOf(released);
+    assert.match(warnings.join(), /looks like a draft/);
+  })());
+
+test('refuses a copy whose data the schema would transform again', (context) =>
+  withTestCluster({}, async ({ client }) => {
+    const warnings = captureWarnings(context);
+    const store = client.typed(
+      defineEvents({
+        '/cents': { data: z.object({ price: z.number().transform((euros) => euros * 100), note: z.string() }) },
+        '/trimmed': { data: z.object({ note: z.string().trim(), at: z.coerce.date(), size: z.number().default(1) }) },
+      }),
+    );
+    const stored = async (input: EventInput) => store.get((await client.produce(input)).id);
+    const cents = await stored({ namespace: '/cents', data: { price: 5, note: '' } });
+    const trimmed = await stored({ namespace: '/trimmed', data: { note: ' a ', at: 0 } });
+    const reordered = { ...cents, data: { note: '', price: 500 } };
+    for (const copy of Object.values(COPIES))
+      for (const writer of [client, store]) {
+        for (const event of [cents, reordered])
+          await assert.rejects(writer.produce(copy(event) as never), /would transform it again/);
+        assert.deepEqual((await store.get((await writer.produce(copy(trimmed) as never)).id)).data, trimmed.data);
+      }
+    assert.deepEqual((await stored(await client.get(cents.id))).data, cents.data);
+    await client.produce({ ...cents, namespace: '/audit' });
+    assert.equal(warnings.length, 0);
+    assert.deepEqual((await stored({ ...cents, data: { price: 7, note: '' } })).data, { price: 700, note: '' });
+    assert.match(warnings.join(), /transformed again/);
+  })());
+
+test(
+  'metadata in the initial state of an aggregate keeps its JSON form',
+  withTestCluster({}, async ({ client }) => {
+    const { metadata } = await client.get((await client.produce({ namespace, metadata: { user: 'u7' } })).id);
+    const state = await client.aggregate('/items/1', { metadata }, (same) => same).read();
+    assert.equal(JSON.stringify(state), '{"metadata":{"user":"u7"}}');
+  }),
+);
+
+test(
+  'a retry is a duplicate of the event that 0.3.0 sent for the same call',
+  withTestCluster({}, async ({ client }) => {
+    const store = client.typed(defineEvents({ '/any': z.unknown() }));
+    const read = async (input: object) => store.get((await client.produce({ namespace: '/any', ...input })).id);
+    const metadata = new Map<string, string>().set('z', 'a').set('1', 'b');
+    const sent = { namespace: '/any', data: { price: 5 }, metadata };
+    const { id } = await client.produce(sent, { idempotencyKey: 'k' });
+    const retries = [
+      store.event('/any', {}, sent.data, { metadata }),
+      await read({ ...sent, contentType: 'application/msgpack' }),
+      { ...store.event('/any', {}, 'text'), ...sent },
+      { ...(await read({ data: '"text"' })), ...sent },
+      { ...(await read({ data: Uint8Array.of(1), contentType: 'image/png' })), ...sent },
+    ];
+    for (const retry of retries)
+      for (const writer of [client, store])
+        assert.equal((await writer.produce(retry as never, { idempotencyKey: 'k' })).id, id);
   }),
 );
