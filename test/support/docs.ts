@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { format, promisify } from 'node:util';
+import { transform } from 'esbuild';
 import type { ClusterNode } from './processes/cluster-node.js';
 import { CommandProcess, ROOT } from './processes/command-process.js';
 
@@ -30,12 +31,28 @@ export function blocksOf(page: string, { address }: Pick<ClusterNode, 'address'>
   });
 }
 
-/** Runs the first JavaScript block of a page that contains `words`, and returns its stdout. */
+/** Returns the first JavaScript or TypeScript block of a page that contains `words`, without its types. */
+async function codeOf(page: string, words: string, node: Pick<ClusterNode, 'address'>): Promise<string> {
+  const block = blocksOf(page, node).find(({ language, text }) => /^[jt]s$/.test(language) && text.includes(words));
+  assert.ok(block !== undefined, `${page} has no program with ${words}`);
+  if (block.language === 'js') return block.text;
+  return (await transform(block.text, { loader: 'ts', target: 'node20' })).code;
+}
+
+/** Runs a block without imports in this process, with the variables in `scope`. Returns the lines that it logs. */
+export async function linesOf(page: string, words: string, scope: object): Promise<string[]> {
+  const lines: string[] = [];
+  const log = (...values: unknown[]) => lines.push(format(...values));
+  const code = await codeOf(page, words, { address: '' });
+  const run = new Function('console', ...Object.keys(scope), `return (async () => {${code}})()`);
+  await run({ log }, ...Object.values(scope));
+  return lines;
+}
+
+/** Runs the first program of a page that contains `words`, and returns its stdout. */
 export async function outputOf(page: string, words: string, node: Pick<ClusterNode, 'address'>): Promise<string> {
-  const program = blocksOf(page, node).find(({ language, text }) => language === 'js' && text.includes(words));
-  assert.ok(program !== undefined, `${page} has no program with ${words}`);
   // With this working directory, `flotilla/client` resolves to this checkout.
-  const options = ['--input-type=module', '--eval', program.text];
+  const options = ['--input-type=module', '--eval', await codeOf(page, words, node)];
   return (await promisify(execFile)(process.execPath, options, { cwd: ROOT })).stdout;
 }
 

@@ -85,7 +85,7 @@ test(
 test(
   'the example in docs/guides/conditional-appends.md runs as documented',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('guides/conditional-appends.md', 'expectNone', cluster.node(1));
+    const output = await outputOf('guides/conditional-appends.md', 'new FlotillaClient', cluster.node(1));
     assert.equal(output, "[ 'fulfilled', 'rejected' ]\n");
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ namespace }) => namespace),
