@@ -7,6 +7,7 @@ import {
   compileErasureSelector,
   ERASURE_CHECKS,
   type ErasureTerms,
+  filterToProto,
   type proto,
   requireAtMost,
 } from '../../wire/index.js';
@@ -87,9 +88,19 @@ export class ErasureUseCases {
    * confirmed by a majority, so they could otherwise still return the events.
    */
   async erase(caller: Caller, request: EraseRequest): Promise<ErasureResponse> {
-    // Checked here and not on the leader, because an older node forwards absent lists as empty ones.
+    // Checked here and not on the leader, because nodes forward absent lists as empty ones.
     checkSelection(request, REQUEST_CHECKS, 'request', '');
-    const { holders, ...response } = await this.eraseAtLeader(caller, request);
+    const { ids = [], filter = {}, dryRun, maxEvents, stream, incarnation, reason } = request;
+    const forwarded = {
+      stream,
+      incarnation,
+      ids,
+      filter: filterToProto(filter),
+      reason,
+      dryRun,
+      ...(maxEvents !== undefined && { maxEvents }),
+    };
+    const { holders, ...response } = await this.eraseAtLeader(caller, forwarded);
     if (request.dryRun !== true)
       await this.askAll(caller, request.stream, { ...holders, former: [] }, response.erasure.lastIndex);
     return response;

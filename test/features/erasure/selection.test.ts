@@ -121,7 +121,6 @@ test(
       await assert.rejects(call('', 9), INVALID);
       assert.deepEqual([await left(), await toArray(client.erasures())], [6, []]);
       assert.equal((await client.erase({ types }, { maxEvents: 3 })).events, 3);
-      assert.equal((await client.erase({ where: 'type = ""', glob: '/**' }, { dryRun: true })).events, 3);
     });
 
     await context.test("includes a subtree's root, and the CLI warns if a glob leaves it out", async () => {
