@@ -10,6 +10,7 @@ import { packBody } from '../../src/wire/index.js';
 import { copyOf, scratchDirectory } from '../storage/fixture.js';
 import { runCli } from '../support/processes/cli.js';
 import { until } from '../support/until.js';
+import { copyFirstNode } from './lost-files.js';
 import { filesIn, flipNear, linesOf, runNode, textOf } from './rescue-fixture.js';
 
 /** Writes to all streams at once. `crashed` is a copy of the running node's files; `dataDir` was stopped cleanly. */
@@ -25,7 +26,8 @@ async function written(t: TestContext, names: readonly string[], count: number) 
       return { stream, lines: await linesOf(client), incarnation: (await client.stream()).incarnation };
     }),
   );
-  const crashed = await copyOf(t, dataDir);
+  const crashed = await scratchDirectory(t);
+  await until('the files are copied', () => copyFirstNode(dataDir, crashed));
   await node.stop();
   return { dataDir, crashed, streams };
 }
