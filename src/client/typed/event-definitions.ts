@@ -14,7 +14,7 @@ import type { EventForm } from './event-form.js';
 import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.js';
 import type {
   CheckedGlob,
-  CreatedEvent,
+  CreatedAt,
   DataArguments,
   EventAt,
   EventSchemas,
@@ -59,12 +59,12 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
     template: Template,
     params: Values<ParameterNames<Template>>,
     ...[data, options = {}]: DataArguments<Schemas[Template]>
-  ): CreatedEvent<TemplateOf<Schemas>> {
+  ): CreatedAt<Schemas> {
     const kind = this.catalog.kindOf(template, 'template');
     checkOptions(options, {});
     const namespace = kind.template.fill((name) => kind.componentOf(params, name));
     const input = Object.assign({}, options, { namespace, data }) as EventInput;
-    return kind.describe(input, template) as CreatedEvent<TemplateOf<Schemas>>;
+    return kind.describe(input, template) as CreatedAt<Schemas>;
   }
 
   /**
@@ -178,6 +178,8 @@ export function defineEvents<Schemas, TagName extends string = never>(
   { readonly [Template in keyof Schemas]: SchemaOrNone<Schemas[Template]> } & DerivedTags<TagName>,
   true
 >;
+// `ReturnType` and `Parameters` see only the last signature, and programs for 0.2.0 expect the first.
+export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
 export function defineEvents(definitions: object): unknown {
   checkOptions(definitions, {}, 'schemas');
   return new EventDefinitions(Object.entries(definitions).map(([text, given]) => new EventKind(text, given)));

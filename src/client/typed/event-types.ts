@@ -60,13 +60,23 @@ declare const createdFrom: unique symbol;
  * An event that `event()` has created from one of the templates. It is one type instead of a union with a member per
  * template, because the compiler would compare each pair of those members in an array literal.
  */
-export interface CreatedEvent<Templates extends string = string> extends EventInput {
+// biome-ignore lint/suspicious/noExplicitAny: without `Data`, the type must both accept and pass for any created event.
+export interface CreatedEvent<Templates extends string = string, Data extends EventInput['data'] = any> extends EventInput {
   /** The brand exists only at compile time. */
   readonly namespace: string & { readonly [createdFrom]: Templates };
+  readonly data: Data;
 }
 
+type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'];
+
+/** The result of `event()`. */
+export type CreatedAt<Schemas extends EventSchemas> = CreatedEvent<
+  TemplateOf<Schemas>,
+  Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
+>;
+
 /** The events that may be appended. */
-export type InputAt<Schemas extends EventSchemas> = LiteralAt<Schemas> | CreatedEvent<TemplateOf<Schemas>>;
+export type InputAt<Schemas extends EventSchemas> = LiteralAt<Schemas> | CreatedAt<Schemas>;
 
 /** The events that may be appended without `event()`. */
 export type LiteralAt<Schemas extends EventSchemas> = {
