@@ -367,6 +367,6 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
     return { ...origin, state: bytes.subarray(lineEnd + 1) };
   throw new FlotillaError(
     'FOREIGN_NODE',
-    `a snapshot has format ${String(format)}; this version reads formats 1 to 4: use a newer Flotilla`,
+    `a snapshot has format ${String(format)}; this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,
   );
 }

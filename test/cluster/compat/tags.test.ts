@@ -1,8 +1,8 @@
 /** Tests tags and queries between this checkout and the releases that lack them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releases } from '../../../scripts/compat/records.js';
 import type { Event, FlotillaClient, ReadOptions } from '../../../src/client/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { start as run } from '../../features/derived/fixture.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { start, versionActive } from '../migrate/releases.js';
@@ -17,7 +17,7 @@ function withoutNewFields(event: Event): object {
   return known;
 }
 
-for (const release of releases()) {
+for (const release of ['a8c31cb', 'ad8c9e0', '9d5ed7a']) {
   test(
     `the client of ${release} reads and consumes tagged events`,
     withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
@@ -104,7 +104,7 @@ test(
 
     await old.kill('SIGTERM');
     await start(cluster, 'current', [old]);
-    for (const node of cluster.nodes) await versionActive(node, 5);
+    for (const node of cluster.nodes) await versionActive(node, SUPPORTED_VERSIONS.highest);
     for (const call of Object.values(callsOf(cluster.client()))) await call();
   }),
 );

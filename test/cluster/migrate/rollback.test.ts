@@ -31,8 +31,8 @@ test(
     await killAll(cluster);
     await start(cluster, 'current');
     await node.kill();
-    await assertRefused(cluster, 'a8c31cb', node, /identity has format [23]/);
-    await assertRefused(cluster, 'ad8c9e0', node, /identity has format [23]/);
+    await assertRefused(cluster, 'a8c31cb', node, /identity has format [24]/);
+    await assertRefused(cluster, 'ad8c9e0', node, /identity has format [24]/);
     await start(cluster, 'current', [node]);
     assert.deepEqual(await cluster.equalDumps(), events);
   }),
@@ -92,7 +92,7 @@ test(
     await start(cluster, 'current');
     await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
-    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 3/);
+    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 4/);
   }),
 );
 
@@ -139,7 +139,7 @@ test(
     await start(cluster, 'current');
     await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
-    await assertRefused(cluster, '9d5ed7a', two, /identity has format 3/);
+    await assertRefused(cluster, '9d5ed7a', two, /identity has format 4/);
     await start(cluster, 'current', [two]);
     assert.equal((await cluster.equalDumps()).length, 2);
   }),
