@@ -10,6 +10,7 @@ export * from './batch/last-events.js';
 export * from './batch/packed-body.js';
 export * from './batch/payload.js';
 export * from './batch/record.js';
+export { withKind } from './batch/record-kind-change.js';
 export * from './batch/row-reader.js';
 export { sha256Hex } from './batch/sha256.js';
 export { packState, unpackState } from './batch/structured-state.js';

@@ -5,6 +5,7 @@ import { type LegacyRelease, legacyReleaseOf, sendsOptionalZeros } from './clien
 import { trackingPresence, wasSent } from './field-presence.js';
 import { withLegacyBatches } from './legacy-batches.js';
 import { withLegacyCheckpoint } from './legacy-checkpoint.js';
+import { withReadableLog } from './older-backups.js';
 import { decodesPackedTags, withUntaggedBatches } from './untagged-events.js';
 
 type Backups = typeof proto.BackupServiceDefinition;
@@ -63,7 +64,7 @@ export class LegacyClients {
   /** A client of 0.1.0a only accepts a checkpoint with its own format number. */
   backups(handlers: Handlers<Backups>): Adapted<Backups> {
     const readLog: Handlers<Backups>['readLog'] = (request, stream, call) =>
-      handlers.readLog(request, this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : stream, call);
+      handlers.readLog(request, this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : withReadableLog(stream, call), call);
     return [proto.BackupServiceDefinition, { ...handlers, readLog }];
   }
 

@@ -27,3 +27,4 @@ export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';
 export * from './webhooks.js';
+export { stateWithoutKeys } from './state-without-keys.js';

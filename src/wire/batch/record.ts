@@ -47,7 +47,7 @@ import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index
  * time (docs/adr/0001-use-the-majoritys-clocks.md).
  */
 export const RECORD_HEADER_BYTES = 52;
-const CHECKSUM_OFFSET = 48;
+export const CHECKSUM_OFFSET = 48;
 const RECORD_FORMAT = 1;
 /**
  * A purged record ends with a trailer, which its length and CRC-32 include: the checksum that the record had when it
@@ -358,13 +358,23 @@ export function encodeCheckpoint(
   return Buffer.concat([Buffer.from(`${line}\n`), state]);
 }
 
+/**
+ * Encodes a checkpoint for a backup by release 0.2.0, which cannot decode its state. Releases before 0.4.0 read
+ * `fallback` as the state, and later ones read the real state from the first line.
+ */
+export function encodeCheckpointWithFallback({ state, ...origin }: Checkpoint, fallback: Uint8Array): Buffer {
+  const fullState = Buffer.from(state).toString('base64');
+  const line = JSON.stringify({ format: CHECKPOINT_FORMATS.plain, ...origin, fullState });
+  return Buffer.concat([Buffer.from(`${line}\n`), fallback]);
+}
+
 /** The checksum must already be verified. Throws FOREIGN_NODE if the format is unknown. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const lineEnd = bytes.indexOf(LINE_END);
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();
-  const { format, ...origin } = JSON.parse(line) as LogOrigin & { format: unknown };
+  const { format, fullState, ...origin } = JSON.parse(line) as LogOrigin & { format: unknown; fullState?: string };
   if (Object.values<unknown>(CHECKPOINT_FORMATS).includes(format))
-    return { ...origin, state: bytes.subarray(lineEnd + 1) };
+    return { ...origin, state: fullState === undefined ? bytes.subarray(lineEnd + 1) : Buffer.from(fullState, 'base64') };
   throw new FlotillaError(
     'FOREIGN_NODE',
     `a snapshot has format ${String(format)}; this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,

@@ -1,0 +1,140 @@
+/** Runs the backup job of each release against a current node that only the same release's client has used. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { restoreInto } from '../../../src/offline/index.js';
+import { NODE_NAME } from '../../../src/rpc/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { CommandProcess } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+import { versionActive } from '../migrate/releases.js';
+import { releaseBuild, releasedClient } from './release-build.js';
+import { toArray } from './to-array.js';
+
+const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
+const STREAMS = ['whole', 'trimmed'];
+
+for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
+  for (const isSecure of [false, true])
+    test(
+      `${release} backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,
+      withEmbeddedCluster({ nodes: 1, isSecure, args: ARGS }, async (cluster) => {
+        const node = cluster.node(1);
+        const cwd = dirname(cluster.dataDir);
+        const ca = isSecure ? cluster.key.ca : undefined;
+        const asAdmin = isSecure ? { ca, identity: cluster.key.identity } : {};
+        const hasSnapshots = release !== 'ad8c9e0';
+        const program = join(await releaseBuild(release), 'cli/flotilla.cjs');
+        const Client = await releasedClient(release);
+        await versionActive(node, SUPPORTED_VERSIONS.highest);
+        await using admin = new Client({ hosts: node.address, ...asAdmin });
+        const { secret } = await admin.access.createKey('app', [
+          { actions: ['read', 'append', 'consume'], namespaces: ['/app/**'] },
+        ]);
+        const asApp = isSecure ? { ca, apiKey: secret } : {};
+
+        const backUp = () => {
+          const key = isSecure ? ['--cluster-key', cluster.key.path] : [];
+          const args = [program, 'backup', '--all', 'backup', '-H', node.address, ...key];
+          return new CommandProcess(process.execPath, args, { cwd }).result();
+        };
+        const post = async (stream: string, key: string): Promise<void> => {
+          const authorization = isSecure ? { authorization: `Bearer ${secret}` } : {};
+          const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...authorization };
+          const target = { host: '127.0.0.1', port: node.port + 1000, path: `/v1/streams/${stream}/events` };
+          const request = (isSecure ? https : http).request({ ...target, method: 'POST', headers, ca, servername: NODE_NAME, agent: false });
+          const [response] = await once(request.end('[{"namespace":"/app/http"}]'), 'response');
+          assert.ok(response.resume().statusCode < 300, `status ${response.statusCode}`);
+        };
+        const use = async (stream: string, name: string): Promise<void> => {
+          await using app = new Client({ hosts: node.address, stream, ...asApp });
+          await using manager = admin.forStream(stream);
+          await post(stream, name);
+          await manager.webhook(name).create({ url: 'http://127.0.0.1:1/', glob: '/none' });
+          await useGroup(app, name);
+          if (!hasSnapshots) return;
+          await useProjection(app, name);
+          await until('a load starts from the snapshot', async () => (await replayed(app, name)) === 0);
+        };
+
+        // The first backup of `trimmed` gets the early state in a checkpoint instead of in records.
+        for (const stream of STREAMS) {
+          await admin.createStream(stream);
+          await use(stream, 'early');
+        }
+        await trim(cluster.client({ ...asAdmin, stream: 'trimmed' }));
+        for (const name of ['first', 'incremental']) {
+          for (const stream of STREAMS) await use(stream, name);
+          const { code, stdout, stderr } = await backUp();
+          assert.equal(code, 0, stdout + stderr);
+        }
+
+        for (const stream of STREAMS) {
+          const client = cluster.client({ ...asAdmin, stream });
+          const copy = `${stream}-copy`;
+          await restoreInto({ client, backupDirectory: join(cwd, 'backup', stream), stream: copy });
+          for (const key of ['early', 'incremental']) await post(copy, key);
+          assert.deepEqual(await contentsOf(cluster.client({ ...asAdmin, stream: copy })), await contentsOf(client));
+          if (hasSnapshots) await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
+        }
+
+        if (release !== '9d5ed7a') return;
+        await cluster.client({ ...asAdmin, stream: 'whole' }).discardSnapshots();
+        const { code, stdout, stderr } = await backUp();
+        assert.equal(code, 1);
+        assert.match(stdout + stderr, /upgrade the program that takes the backup/);
+      }),
+    );
+
+async function useGroup(client: FlotillaClient, name: string): Promise<void> {
+  const namespace = `/app/${name}`;
+  const { lastId } = await client.append([{ namespace }, { namespace }]);
+  for await (const delivery of client.group(`${name}-jobs`, { glob: namespace })) {
+    if (delivery.event.id !== lastId) await delivery.park('not now');
+    else return await delivery.acknowledge();
+  }
+}
+
+async function useProjection(client: FlotillaClient, name: string): Promise<void> {
+  const stop = new AbortController();
+  await client.projection(name, { glob: `/app/${name}` }).run(() => stop.abort(), { signal: stop.signal });
+}
+
+/** Loads the two events of {@link useGroup} as an aggregate, and returns how many were not in a snapshot. */
+async function replayed(client: FlotillaClient, name: string): Promise<number> {
+  let events = 0;
+  const evolve = (count: number): number => {
+    events++;
+    return count + 1;
+  };
+  const snapshot = { name: 'count', version: 1, every: 1 };
+  assert.equal(await client.aggregate(`/app/${name}`, 0, evolve, { snapshot, history: 'partial' }).read(), 2);
+  return events;
+}
+
+async function trim(client: FlotillaClient): Promise<void> {
+  for (let batch = 0; batch < 6; batch++) await client.produce({ namespace: '/filler', data: randomBytes(600_000) });
+  await client.produce({ namespace: '/filler' });
+  await client.setStream({ maxEvents: 1 });
+  await until('the first segment is deleted', async () => {
+    const parts = await toArray(client.readLog()).catch(() => []);
+    return (parts.find((part) => part.kind === 'records')?.records[0]?.index ?? 0) > 1;
+  });
+  await client.setStream({ maxEvents: null });
+}
+
+async function contentsOf(client: FlotillaClient): Promise<object> {
+  return {
+    events: (await toArray(client.read())).map((event) => event.toJSON()),
+    groups: (await client.groups()).map(({ name, parked }) => [name, parked]),
+    webhooks: (await client.webhooks()).map(({ name, createdBy }) => [name, createdBy]),
+    projections: (await client.projections()).map(({ name }) => name),
+  };
+}

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, counter, logIndex, term } from '../../src/base/index.js';
+import { withReadableLog } from '../../src/grpc/compat/older-backups.js';
+import type { RecordKind } from '../../src/machine/index.js';
+import { decodeAggregateSnapshot, encodeAggregateSnapshot } from '../../src/machine/stream/aggregate-snapshots.js';
+import { EMPTY_LOG_TAIL, type LogRecord, openRecord, sealRecord, tailAfter, withPurgedPayload } from '../../src/wire/index.js';
+
+function sealed(kind: RecordKind, payload: Uint8Array): LogRecord {
+  const record = { kind, term: term(1), eventCount: 0, payloadBytes: payload.byteLength };
+  return sealRecord(EMPTY_LOG_TAIL, record, (target) => target.set(payload));
+}
+
+async function receivedBy(release: string, { bytes }: LogRecord): Promise<LogRecord> {
+  const received: Uint8Array[] = [];
+  const stream = withReadableLog(
+    {
+      whenOpen: () => undefined,
+      send: ({ content }) => void received.push(...(content?.$case === 'records' ? content.value.records : [])),
+    },
+    { metadata: () => release },
+  );
+  await stream.send({ content: { $case: 'records', value: { records: [bytes] } } });
+  return openRecord(received[0] ?? assert.fail());
+}
+
+test('0.2.0 receives a snapshot as the kind that it knows, with the same account and log position', async () => {
+  for (let size = 0; size < 200; size++) {
+    const place = { firstCounter: 1, lastId: { counter: counter(2), actor: actorId(1) }, lastIndex: logIndex(3) };
+    const snapshot = { ...place, key: Buffer.alloc(32, 1), state: Buffer.alloc(size, size), account: 'cluster' };
+    const stored = sealed('attributed-snapshot', encodeAggregateSnapshot(snapshot));
+    const copy = await receivedBy('0.2.0', stored);
+    assert.equal(copy.kind, 'aggregate-snapshot');
+    assert.deepEqual(tailAfter(copy), tailAfter(stored));
+    assert.deepEqual(decodeAggregateSnapshot(copy.payload), snapshot);
+    assert.deepEqual(await receivedBy('0.3.0', stored), stored);
+  }
+});
+
+test('a record of a newer feature fails with a request to upgrade the backup program', async () => {
+  const payload = new Uint8Array(8);
+  const purged = withPurgedPayload(sealed('attributed-snapshot', payload), [payload], logIndex(9));
+  for (const record of [sealed('erasure', payload), purged]) {
+    await assert.rejects(receivedBy('0.2.0', record), { code: 'UPGRADE_NEEDED', message: /program that takes the backup/ });
+    assert.deepEqual(await receivedBy('0.3.0', record), record);
+  }
+});
