@@ -56,8 +56,31 @@ const ONLINE_LATER = [
   ),
 ];
 
+/** Commands that were added in 0.3.0. They use a separate stream, so that `default` has no erasure. */
+const ONLINE_0_3 = [
+  [
+    'produce -n /erased -d x --tag customer:7',
+    'consume --tag customer:7 --json',
+    'erase --tag customer:7 --reason request --yes --wait --json',
+    'erasures list --json',
+    'erasures export',
+    'stream discard-snapshots --json',
+  ],
+  [
+    'scheduled show 2.1 --json',
+    ...['list', 'show p', 'rebuild p', 'seek p 1.1', 'skip p 2.1', 'delete p'].map((words) => `projection ${words} --json`),
+  ],
+  [
+    'webhook create j URL --start beginning --backoff 1m -n /jobs/now',
+    'webhook attempts j --json',
+    ...['list j', 'retry j --id 1.1', 'park j --id 1.1'].flatMap((words) =>
+      ['group', 'webhook'].map((noun) => `${noun} jobs ${words} --json`),
+    ),
+  ],
+];
+
 /** Commands that print nothing until the webhook's first delivery has failed. */
-const EVENTUAL = /^(webhook attempts|group parked)/;
+const EVENTUAL = /^(webhook attempts|group parked|\w+ jobs list)/;
 
 const SECURE = [
   ['key create k --allow read --json', 'key show k --json', 'key list --json'],
@@ -78,7 +101,7 @@ const SECURE_LATER = [
   ],
 ];
 
-const MEMBERS = [['cluster transfer --json', 'cluster drain 3 --json', 'cluster remove 3 --json']];
+const MEMBERS = [['cluster safe-to-stop 3 --wait 50s --json', 'cluster transfer --json', 'cluster drain 3 --json', 'cluster remove 3 --json']];
 
 const CONTEXTS =
   'current-context: a\ncontexts:\n  a: { host: localhost, port: 3000, stream: orders, api-key: unused }\n';
@@ -118,14 +141,20 @@ export class JsonKeys {
     const client = new FlotillaClient({ hosts: cluster.node(1).address });
     await client.produce({ namespace: '/a/first', data: Uint8Array.of(0xff) });
     await client.produce({ namespace: '/a/second', data: 'text', parentId: '1.1', ...attributes });
-    await client.close();
     const receiver = await Receiver.start(() => 500);
-    const rows = ONLINE.map((row) => row.map((line) => line.replace('URL', receiver.url)));
+    const withUrl = (rows: string[][]): string[][] => rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
     const options = ['-H', cluster.node(1).address];
     try {
-      await this.runAll(cluster, rows, options);
+      await this.runAll(cluster, withUrl(ONLINE), options);
       if (this.commands.includes('scheduled')) await this.runAll(cluster, ONLINE_LATER, options);
+      if (!this.commands.includes('erase')) return;
+      await client.createStream('jobs');
+      await using jobs = client.forStream('jobs');
+      await jobs.append([{ namespace: '/jobs/now' }, { namespace: '/jobs/later', delayMs: 3_600_000 }]);
+      await jobs.projection('p', { glob: '/jobs/*' }).seek('1.1');
+      await this.runAll(cluster, withUrl(ONLINE_0_3), [...options, '--stream', 'jobs']);
     } finally {
+      await client.close();
       await receiver.stop();
     }
   }
@@ -163,7 +192,7 @@ export class JsonKeys {
 
   private async run(line: string, options: readonly string[], cwd: string): Promise<void> {
     const isLeaf = (name: string): boolean => !this.commands.some((other) => other.startsWith(`${name} `));
-    const name = this.commands.find((each) => line.startsWith(`${each} `) && isLeaf(each));
+    const name = this.commands.find((each) => `${line} `.startsWith(`${each} `) && isLeaf(each));
     if (name === undefined) return;
     const output = await until(`"${line}" prints its result`, async () => {
       const args = [join(this.root, 'cli/flotilla.cjs'), ...line.split(' '), ...options];

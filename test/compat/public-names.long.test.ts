@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { apiBreaks } from '../../scripts/compat/api-breaks.js';
-import { apiReport } from '../../scripts/compat/api-report.js';
+import { apiReport, type Members } from '../../scripts/compat/api-report.js';
 import { cliFlags } from '../../scripts/compat/cli-flags.js';
 import {
   CURRENT_API_PATH,
@@ -22,6 +22,15 @@ test('the committed API report is up to date', () => {
   const after = { ...current.exports, ...current.types };
   const changed = Object.keys({ ...before, ...after }).filter((name) => !isDeepStrictEqual(before[name], after[name]));
   assert.deepEqual(changed, [], `${changed.join(', ')} changed; run "npm run compat" and review the diff`);
+});
+
+test('removing an export or a method that 0.3.0 added is reported', () => {
+  const { 'flotilla/client type ClientOf': _, ...exports } = current.exports;
+  const { findReceipt: __, ...client } = current.types['$FlotillaClient'] as Members;
+  const reduced = { exports, types: { ...current.types, $FlotillaClient: client } };
+  const breaks = apiBreaks(readApi(recordPath('1e824f7', 'api.yaml')), reduced);
+  for (const name of ['flotilla/client type ClientOf', 'FlotillaClient.findReceipt'])
+    assert.ok(breaks.includes(`${name}: removed`), `${name} in ${breaks}`);
 });
 
 for (const release of releases()) {

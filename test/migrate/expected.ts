@@ -70,10 +70,12 @@ export interface Expected {
   /** The data directory, if an embedded store (`open()`) wrote the fixture. */
   readonly embedded?: string;
   readonly derived?: Readonly<Record<string, ExpectedDerived>>;
+  /** tagged.ts defines the other keys. */
+  readonly tagged?: Readonly<Record<string, { readonly purged?: readonly string[] }>>;
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
 }
 
-const CHECKED_KEYS = 'release nodes beforeStart afterStart webhookPort access worker embedded streams derived'.split(
+const CHECKED_KEYS = 'release nodes beforeStart afterStart webhookPort access worker embedded streams derived tagged'.split(
   ' ',
 );
 
@@ -150,7 +152,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null;
 }
 
-function digest(lines: readonly string[]): string {
+export function digest(lines: readonly string[]): string {
   return createHash('sha256')
     .update(lines.map((line) => `${line}\n`).join(''))
     .digest('hex');

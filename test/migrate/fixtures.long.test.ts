@@ -18,7 +18,8 @@ import {
   type ExpectedStream,
   expectedOf,
 } from './expected.js';
-import { FIXTURES, toArray, Unpacked } from './fixtures.js';
+import { FIXTURES, filesIn, toArray, Unpacked } from './fixtures.js';
+import { assertTagged, assertTaggedAgain } from './tagged.js';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {
@@ -54,6 +55,7 @@ for (const name of archives) {
     const written = await assertAndAppend(fixture, connect, expected);
 
     await Promise.all(fixture.nodes.map((node) => node.kill()));
+    assertPurged(fixture, expected);
     for (const { actor } of fixture.nodes)
       assert.deepEqual((await verifyNode({ dataDir: fixture.dataDir, actor })).damages, []);
     await fixture.start();
@@ -74,9 +76,9 @@ for (const name of archives) {
 
 /** Checks all streams, appends an event to each, and returns their events. */
 async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Expected): Promise<Map<string, unknown>> {
-  const { streams, derived = {}, webhookPort, beforeStart } = expected;
-  // A stream whose counters depend on the time of the test is described only in `derived`.
-  const names = Object.keys({ ...streams, ...derived });
+  const { streams, derived = {}, tagged = {}, webhookPort, beforeStart } = expected;
+  // A stream whose counters depend on the time of the test is described only in `derived` or `tagged`.
+  const names = Object.keys({ ...streams, ...derived, ...tagged });
   assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), names.toSorted());
   const written = new Map<string, unknown>();
   for (const stream of names) {
@@ -84,6 +86,7 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
     const contents = streams[stream];
     if (contents !== undefined) await assertStream(client, contents);
     await assertDerived(client, derived[stream] ?? {}, beforeStart?.[0] === 'restore');
+    if (tagged[stream] !== undefined) await assertTagged(client, tagged[stream]);
     if (contents !== undefined) {
       for (const [group, ids] of Object.entries(contents.pending ?? {})) await assertDelivers(client, group, ids);
       await assertUndelivered(fixture, client, contents, webhookPort);
@@ -100,12 +103,19 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     const client = connect(stream);
     assert.deepEqual(await eventsOf(client), events);
     await assertDerivedAgain(client, expected.derived?.[stream] ?? {});
+    await assertTaggedAgain(client, expected.tagged?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
     assertContains((await client.stream()).settings, contents.settings);
     const producer = await client.openProducer(producerOf(contents));
     assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
   }
+}
+
+function assertPurged({ dataDir }: Unpacked, { tagged = {} }: Expected): void {
+  for (const text of Object.values(tagged).flatMap(({ purged = [] }) => purged))
+    for (const file of Object.keys(filesIn(dataDir)))
+      assert.ok(!readFileSync(join(dataDir, file)).includes(text), `${file} contains erased data`);
 }
 
 async function start(fixture: Unpacked, { nodes, beforeStart, afterStart }: Expected): Promise<void> {

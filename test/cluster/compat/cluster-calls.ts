@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
-import { VERSION_4 } from '../../../src/base/index.js';
+import { VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 import { useStream } from './stream-calls.js';
 import { useVersion4 } from './version-4-calls.js';
+import { useVersion5 } from './version-5-calls.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -34,6 +35,7 @@ export async function relayEveryCall({ caller, leader, bystander, version, conne
   await using relayed = connect('remote');
   await useStream(relayed, `http://127.0.0.1:${caller.port + 1000}/v1/streams/remote`);
   if (version >= VERSION_4) await useVersion4(relayed, `http://127.0.0.1:${caller.port + 1000}/v1`);
+  if (version >= VERSION_5) await useVersion5(relayed);
   await until('the leader reports the lag', async () =>
     (await client.stream()).replicas.every(({ lag }) => lag !== null),
   );

@@ -9,14 +9,29 @@ import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import { missingFrom, recordedList, releases } from '../../../scripts/compat/records.js';
 import { isCompressed } from '../../../src/event/index.js';
 import { batchesFrom } from '../../support/clients/stored-batches.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
 import { releaseBuild, releasedClient } from './release-build.js';
 import { useStream } from './stream-calls.js';
 import { toArray } from './to-array.js';
 import { useVersion4 } from './version-4-calls.js';
+import { useVersion5 } from './version-5-calls.js';
 
 const EVENT = { namespace: '/a', data: 'text' };
+
+/** Runs the commands of a release that read a stream's log and state. */
+async function assertCommandsWork(cluster: Cluster, release: string, stream: string): Promise<void> {
+  const program = join(await releaseBuild(release), 'cli/flotilla.cjs');
+  const target = ['-H', cluster.node(1).address, ...(stream === 'default' ? [] : ['--stream', stream])];
+  const outputs: string[] = [];
+  for (const line of ['export', 'stream show', 'backup backup']) {
+    const args = [program, ...line.split(' '), ...target];
+    const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd: dirname(cluster.dataDir) }).result();
+    assert.equal(code, 0, `${line}: ${stderr}`);
+    outputs.push(stdout);
+  }
+  for await (const { id } of cluster.client({ stream }).read()) assert.ok(outputs[0]?.includes(id), `${id} is exported`);
+}
 
 for (const release of releases()) {
   const isBefore020 = release === 'a8c31cb' || release === 'ad8c9e0';
@@ -66,17 +81,18 @@ for (const release of releases()) {
           isBefore020 ? expected.map(({ deliverAt: _, ...event }) => event) : expected,
         );
       }
-      if (release === 'a8c31cb') return;
+      if (release === 'a8c31cb') return await assertCommandsWork(cluster, release, 'default');
       const delivered: string[] = [];
       for await (const { event } of client.group('later', { glob: '/later/7' }))
         if (delivered.push(event.text()) === 4) break;
       assert.deepEqual(delivered, ['7', '57', '107', '157']);
-      if (isBefore020) return;
       await client.createStream('features');
       await using features = client.forStream('features');
       const api = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1`;
       await useStream(features, `${api}/streams/features`);
-      await useVersion4(features, api);
+      if (!isBefore020) await useVersion4(features, api);
+      if (!isBefore020 && release !== '9d5ed7a') await useVersion5(features);
+      await assertCommandsWork(cluster, release, 'features');
     }),
   );
 

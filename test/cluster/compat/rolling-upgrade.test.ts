@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import { FIRST_VERSION, VERSION_4 } from '../../../src/base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import type { FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
@@ -20,6 +20,7 @@ import { toArray } from './to-array.js';
 const RELEASES = [
   { release: 'ad8c9e0', version: FIRST_VERSION, callCount: 58 },
   { release: '9d5ed7a', version: VERSION_4, callCount: 71 },
+  { release: '1e824f7', version: VERSION_5, callCount: 85 },
 ] as const;
 const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
 

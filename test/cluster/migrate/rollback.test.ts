@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION_4, VERSION_5 } from '../../../src/base/index.js';
+import { VERSION_4, VERSION_5, VERSION_6 } from '../../../src/base/index.js';
 import { BackupFolder } from '../../../src/offline/backup-folder.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
@@ -96,13 +96,20 @@ test(
   }),
 );
 
+/** Each release's cluster version, and its errors for a backup of the next one. */
+const ROLLBACKS = [
+  ['9d5ed7a', VERSION_4, VERSION_5, /manifest has format 3/, /snapshot has format 4/],
+  ['1e824f7', VERSION_5, VERSION_6, /manifest has format 4/, /snapshot has format 5/],
+] as const;
+
+for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
 test(
-  '9d5ed7a can open data directories and backups unless they need cluster version 5',
+  `${release} can open data directories and backups unless they need cluster version ${next}`,
   withCluster({ nodes: 2 }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();
-    await start(cluster, '9d5ed7a');
-    await versionActive(two, VERSION_4);
+    await start(cluster, release);
+    await versionActive(two, version);
     await two.kill();
     await start(cluster, 'current', [two]);
     await client.transferLeadership(two.actor);
@@ -113,16 +120,16 @@ test(
     await client.projection('totals', { glob: '/a' }).seek(id);
 
     const directory = join(dirname(cluster.dataDir), 'backup');
-    const command = [join(await releaseBuild('9d5ed7a'), 'cli/flotilla.cjs'), 'restore', directory, '--verify-only'];
+    const command = [join(await releaseBuild(release), 'cli/flotilla.cjs'), 'restore', directory, '--verify-only'];
     const verify = () => new CommandProcess(process.execPath, command).result();
     await backUp({ client, stream: 'default', directory });
     assert.equal((await verify()).code, 0);
     const folder = await BackupFolder.open(directory);
-    await folder.writeManifest(guardedFor(folder.requireManifest(), VERSION_5));
-    assert.match((await verify()).stderr, /manifest has format 3/);
+    await folder.writeManifest(guardedFor(folder.requireManifest(), next));
+    assert.match((await verify()).stderr, manifest);
 
     await killAll(cluster);
-    await start(cluster, '9d5ed7a');
+    await start(cluster, release);
     await client.transferLeadership(two.actor);
     assert.equal((await cluster.equalDumps()).length, 2);
     assert.deepEqual(
@@ -131,7 +138,7 @@ test(
     );
     assert.equal((await client.group('held').info()).paused, true);
     assert.equal((await client.projection('totals').info()).checkpoint, id);
-    await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), /snapshot has format 4/);
+    await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), checkpoint);
     for (const node of [one, two])
       assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_damage_found_total 0$/m);
 
@@ -139,7 +146,7 @@ test(
     await start(cluster, 'current');
     await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
-    await assertRefused(cluster, '9d5ed7a', two, /identity has format 4/);
+    await assertRefused(cluster, release, two, /identity has format 4/);
     await start(cluster, 'current', [two]);
     assert.equal((await cluster.equalDumps()).length, 2);
   }),
