@@ -1,6 +1,7 @@
 import type { EventInput } from '../produce/event-input.js';
 import type { NamespaceOf, ParametersOf, SelectedBy } from './namespace-template.js';
 import type { SchemaInput, SchemaOutput, StandardSchema } from './standard-schema.js';
+import type { DerivedTags } from './tag-values.js';
 
 /** Event data schemas, keyed by namespace template. */
 export interface EventSchemas {
@@ -61,7 +62,8 @@ declare const createdFrom: unique symbol;
  * template, because the compiler would compare each pair of those members in an array literal.
  */
 // biome-ignore lint/suspicious/noExplicitAny: without `Data`, the type must both accept and pass for any created event.
-export interface CreatedEvent<Templates extends string = string, Data extends EventInput['data'] = any> extends EventInput {
+export interface CreatedEvent<Templates extends string = string, Data extends EventInput['data'] = any>
+  extends EventInput {
   /** The brand exists only at compile time. */
   readonly namespace: string & { readonly [createdFrom]: Templates };
   readonly data: Data;
@@ -69,10 +71,15 @@ export interface CreatedEvent<Templates extends string = string, Data extends Ev
 
 type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'];
 
-/** The result of `event()`. */
+/**
+ * The result of `event()`. With bare schemas, its data is typed, because programs written for 0.2.0 read the data of an
+ * input. Other definitions spare the compiler that union.
+ */
 export type CreatedAt<Schemas extends EventSchemas> = CreatedEvent<
   TemplateOf<Schemas>,
-  Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
+  Schemas extends DerivedTags<never>
+    ? EventInput['data']
+    : Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
 >;
 
 /** The events that may be appended. */
