@@ -68,7 +68,9 @@ const ONLINE_0_3 = [
   ],
   [
     'scheduled show 2.1 --json',
-    ...['list', 'show p', 'rebuild p', 'seek p 1.1', 'skip p 2.1', 'delete p'].map((words) => `projection ${words} --json`),
+    ...['list', 'show p', 'rebuild p', 'seek p 1.1', 'skip p 2.1', 'delete p'].map(
+      (words) => `projection ${words} --json`,
+    ),
   ],
   [
     'webhook create j URL --start beginning --backoff 1m -n /jobs/now',
@@ -101,7 +103,14 @@ const SECURE_LATER = [
   ],
 ];
 
-const MEMBERS = [['cluster safe-to-stop 3 --wait 50s --json', 'cluster transfer --json', 'cluster drain 3 --json', 'cluster remove 3 --json']];
+const MEMBERS = [
+  [
+    'cluster safe-to-stop 3 --wait 50s --json',
+    'cluster transfer --json',
+    'cluster drain 3 --json',
+    'cluster remove 3 --json',
+  ],
+];
 
 const CONTEXTS =
   'current-context: a\ncontexts:\n  a: { host: localhost, port: 3000, stream: orders, api-key: unused }\n';
@@ -142,7 +151,8 @@ export class JsonKeys {
     await client.produce({ namespace: '/a/first', data: Uint8Array.of(0xff) });
     await client.produce({ namespace: '/a/second', data: 'text', parentId: '1.1', ...attributes });
     const receiver = await Receiver.start(() => 500);
-    const withUrl = (rows: string[][]): string[][] => rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
+    const withUrl = (rows: string[][]): string[][] =>
+      rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
     const options = ['-H', cluster.node(1).address];
     try {
       await this.runAll(cluster, withUrl(ONLINE), options);

@@ -4,7 +4,14 @@ import { actorId, counter, logIndex, term } from '../../src/base/index.js';
 import { withReadableLog } from '../../src/grpc/compat/older-backups.js';
 import type { RecordKind } from '../../src/machine/index.js';
 import { decodeAggregateSnapshot, encodeAggregateSnapshot } from '../../src/machine/stream/aggregate-snapshots.js';
-import { EMPTY_LOG_TAIL, type LogRecord, openRecord, sealRecord, tailAfter, withPurgedPayload } from '../../src/wire/index.js';
+import {
+  EMPTY_LOG_TAIL,
+  type LogRecord,
+  openRecord,
+  sealRecord,
+  tailAfter,
+  withPurgedPayload,
+} from '../../src/wire/index.js';
 
 function sealed(kind: RecordKind, payload: Uint8Array): LogRecord {
   const record = { kind, term: term(1), eventCount: 0, payloadBytes: payload.byteLength };
@@ -41,7 +48,10 @@ test('a record of a newer feature fails with a request to upgrade the backup pro
   const payload = new Uint8Array(8);
   const purged = withPurgedPayload(sealed('attributed-snapshot', payload), [payload], logIndex(9));
   for (const record of [sealed('erasure', payload), purged]) {
-    await assert.rejects(receivedBy('0.2.0', record), { code: 'UPGRADE_NEEDED', message: /program that takes the backup/ });
+    await assert.rejects(receivedBy('0.2.0', record), {
+      code: 'UPGRADE_NEEDED',
+      message: /program that takes the backup/,
+    });
     assert.deepEqual(await receivedBy('0.3.0', record), record);
   }
 });

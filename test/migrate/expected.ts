@@ -75,9 +75,8 @@ export interface Expected {
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
 }
 
-const CHECKED_KEYS = 'release nodes beforeStart afterStart webhookPort access worker embedded streams derived tagged'.split(
-  ' ',
-);
+const CHECKED_KEYS =
+  'release nodes beforeStart afterStart webhookPort access worker embedded streams derived tagged'.split(' ');
 
 export function expectedOf(fixture: string): Expected {
   const expected = JSON.parse(readFileSync(join(FIXTURES, `${fixture}.json`), 'utf8')) as Expected;

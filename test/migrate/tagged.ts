@@ -1,7 +1,13 @@
 /** Checks the `tagged` section of a fixture's expected data, which describes the features of 0.3.0. */
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { type AppendOptions, defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.js';
+import {
+  type AppendOptions,
+  defineEvents,
+  type EventInput,
+  type FlotillaClient,
+  type ReadOptions,
+} from '../../src/client/index.js';
 import { until } from '../support/until.js';
 import { assertContains, assertNoOtherKeys, digest } from './expected.js';
 import { toArray } from './fixtures.js';
@@ -67,11 +73,12 @@ export async function assertTaggedAgain(client: FlotillaClient, tagged: Expected
     assert.deepEqual({ events: lines.length, sha256: digest(lines) }, expected, JSON.stringify(options));
   }
   const other = [{ namespace: '/other' }];
-  if (taken !== undefined) await assert.rejects(client.append(other, { expectNone: taken }), { code: 'CONDITION_FAILED' });
+  if (taken !== undefined)
+    await assert.rejects(client.append(other, { expectNone: taken }), { code: 'CONDITION_FAILED' });
   for (const { key, events, ids } of keys) {
     assert.deepEqual((await client.findReceipt(key))?.ids(), ids);
     const receipt = await client.append(events, { idempotencyKey: key });
-    assert.deepEqual([receipt.duplicate, receipt.ids()], [true, ids]);
+    assert.deepEqual([receipt.isDuplicate, receipt.ids()], [true, ids]);
     await assert.rejects(client.append(other, { idempotencyKey: key }), { code: 'SEQUENCE_REUSED' });
   }
   for (const { id, ...expected } of schedules) assert.deepEqual({ state: await client.scheduledState(id) }, expected);

@@ -64,7 +64,11 @@ export class LegacyClients {
   /** A client of 0.1.0a only accepts a checkpoint with its own format number. */
   backups(handlers: Handlers<Backups>): Adapted<Backups> {
     const readLog: Handlers<Backups>['readLog'] = (request, stream, call) =>
-      handlers.readLog(request, this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : withReadableLog(stream, call), call);
+      handlers.readLog(
+        request,
+        this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : withReadableLog(stream, call),
+        call,
+      );
     return [proto.BackupServiceDefinition, { ...handlers, readLog }];
   }
 

@@ -70,7 +70,9 @@ function withReadableCheckpoint(stream: LogStream): LogStream {
 async function sendStart(stream: LogStream, started: proto.LogStarted, checkpoint: Uint8Array): Promise<void> {
   await stream.send({ content: { $case: 'started', value: { ...started, checkpointBytes: checkpoint.byteLength } } });
   for (let at = 0; at < checkpoint.byteLength; at += LIMITS.snapshotChunkBytes)
-    await stream.send({ content: { $case: 'checkpoint', value: checkpoint.subarray(at, at + LIMITS.snapshotChunkBytes) } });
+    await stream.send({
+      content: { $case: 'checkpoint', value: checkpoint.subarray(at, at + LIMITS.snapshotChunkBytes) },
+    });
 }
 
 /** Release 0.2.0 would decode the idempotency keys as producers. */

@@ -18,7 +18,8 @@ export function stateWithoutKeys(state: Uint8Array): Uint8Array | undefined {
   const { hasKeys, ...rest } = decodeContent<FirstLine>('the state of a stream', state.subarray(0, lineEnd));
   if (hasKeys === undefined) return undefined;
   let keysAt = lineEnd + 1;
-  for (const { webhook } of rest.groups?.all ?? []) if (webhook !== undefined) keysAt = state.indexOf(LINE_END, keysAt) + 1;
+  for (const { webhook } of rest.groups?.all ?? [])
+    if (webhook !== undefined) keysAt = state.indexOf(LINE_END, keysAt) + 1;
   const keys = new ByteSource(state.subarray(keysAt));
   keys.prefixed();
   const sink = new ByteSink(state.byteLength);

@@ -374,7 +374,10 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();
   const { format, fullState, ...origin } = JSON.parse(line) as LogOrigin & { format: unknown; fullState?: string };
   if (Object.values<unknown>(CHECKPOINT_FORMATS).includes(format))
-    return { ...origin, state: fullState === undefined ? bytes.subarray(lineEnd + 1) : Buffer.from(fullState, 'base64') };
+    return {
+      ...origin,
+      state: fullState === undefined ? bytes.subarray(lineEnd + 1) : Buffer.from(fullState, 'base64'),
+    };
   throw new FlotillaError(
     'FOREIGN_NODE',
     `a snapshot has format ${String(format)}; this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,

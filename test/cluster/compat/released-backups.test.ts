@@ -49,7 +49,14 @@ for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
           const authorization = isSecure ? { authorization: `Bearer ${secret}` } : {};
           const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...authorization };
           const target = { host: '127.0.0.1', port: node.port + 1000, path: `/v1/streams/${stream}/events` };
-          const request = (isSecure ? https : http).request({ ...target, method: 'POST', headers, ca, servername: NODE_NAME, agent: false });
+          const request = (isSecure ? https : http).request({
+            ...target,
+            method: 'POST',
+            headers,
+            ca,
+            servername: NODE_NAME,
+            agent: false,
+          });
           const [response] = await once(request.end('[{"namespace":"/app/http"}]'), 'response');
           assert.ok(response.resume().statusCode < 300, `status ${response.statusCode}`);
         };

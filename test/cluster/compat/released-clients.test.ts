@@ -26,11 +26,14 @@ async function assertCommandsWork(cluster: Cluster, release: string, stream: str
   const outputs: string[] = [];
   for (const line of ['export', 'stream show', 'backup backup']) {
     const args = [program, ...line.split(' '), ...target];
-    const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd: dirname(cluster.dataDir) }).result();
+    const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, {
+      cwd: dirname(cluster.dataDir),
+    }).result();
     assert.equal(code, 0, `${line}: ${stderr}`);
     outputs.push(stdout);
   }
-  for await (const { id } of cluster.client({ stream }).read()) assert.ok(outputs[0]?.includes(id), `${id} is exported`);
+  for await (const { id } of cluster.client({ stream }).read())
+    assert.ok(outputs[0]?.includes(id), `${id} is exported`);
 }
 
 for (const release of releases()) {

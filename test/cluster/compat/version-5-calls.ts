@@ -10,7 +10,10 @@ export async function useVersion5(client: FlotillaClient): Promise<void> {
   const event = { namespace: '/customers/7/joined', tags };
   const { id } = await client.append([event], { idempotencyKey: 'joined' });
   assert.equal((await client.findReceipt('joined'))?.id, id);
-  assert.deepEqual((await toArray(client.read({ tags }))).map((each) => [each.id, each.tags]), [[id, tags]]);
+  assert.deepEqual(
+    (await toArray(client.read({ tags }))).map((each) => [each.id, each.tags]),
+    [[id, tags]],
+  );
   await assert.rejects(client.append([event], { expectNone: [{ tags }] }), { code: 'CONDITION_FAILED' });
   const later = await client.produce({ namespace: '/reminders/2', delayMs: 3_600_000 });
   assert.equal(await client.scheduledState(later.id), 'pending');
@@ -47,6 +50,9 @@ async function useErasure(client: FlotillaClient, id: string): Promise<void> {
   const erasure = await client.erase({ tags }, { reason: 'request 481' });
   await erasure.purged();
   await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
-  assert.deepEqual((await toArray(client.erasures())).map(({ events, reason }) => [events, reason]), [[1, 'request 481']]);
+  assert.deepEqual(
+    (await toArray(client.erasures())).map(({ events, reason }) => [events, reason]),
+    [[1, 'request 481']],
+  );
   assert.equal((await toArray(client.exportErasures())).length, 1);
 }

@@ -103,51 +103,51 @@ const ROLLBACKS = [
 ] as const;
 
 for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
-test(
-  `${release} can open data directories and backups unless they need cluster version ${next}`,
-  withCluster({ nodes: 2 }, async (cluster) => {
-    const [one, two] = [cluster.node(1), cluster.node(2)];
-    const client = cluster.client();
-    await start(cluster, release);
-    await versionActive(two, version);
-    await two.kill();
-    await start(cluster, 'current', [two]);
-    await client.transferLeadership(two.actor);
-    const { id } = await client.produce(EVENT);
-    const { id: later } = await client.produce({ ...EVENT, delayMs: 3_600_000 });
-    await client.group('held').create();
-    await client.group('held').pause();
-    await client.projection('totals', { glob: '/a' }).seek(id);
+  test(
+    `${release} can open data directories and backups unless they need cluster version ${next}`,
+    withCluster({ nodes: 2 }, async (cluster) => {
+      const [one, two] = [cluster.node(1), cluster.node(2)];
+      const client = cluster.client();
+      await start(cluster, release);
+      await versionActive(two, version);
+      await two.kill();
+      await start(cluster, 'current', [two]);
+      await client.transferLeadership(two.actor);
+      const { id } = await client.produce(EVENT);
+      const { id: later } = await client.produce({ ...EVENT, delayMs: 3_600_000 });
+      await client.group('held').create();
+      await client.group('held').pause();
+      await client.projection('totals', { glob: '/a' }).seek(id);
 
-    const directory = join(dirname(cluster.dataDir), 'backup');
-    const command = [join(await releaseBuild(release), 'cli/flotilla.cjs'), 'restore', directory, '--verify-only'];
-    const verify = () => new CommandProcess(process.execPath, command).result();
-    await backUp({ client, stream: 'default', directory });
-    assert.equal((await verify()).code, 0);
-    const folder = await BackupFolder.open(directory);
-    await folder.writeManifest(guardedFor(folder.requireManifest(), next));
-    assert.match((await verify()).stderr, manifest);
+      const directory = join(dirname(cluster.dataDir), 'backup');
+      const command = [join(await releaseBuild(release), 'cli/flotilla.cjs'), 'restore', directory, '--verify-only'];
+      const verify = () => new CommandProcess(process.execPath, command).result();
+      await backUp({ client, stream: 'default', directory });
+      assert.equal((await verify()).code, 0);
+      const folder = await BackupFolder.open(directory);
+      await folder.writeManifest(guardedFor(folder.requireManifest(), next));
+      assert.match((await verify()).stderr, manifest);
 
-    await killAll(cluster);
-    await start(cluster, release);
-    await client.transferLeadership(two.actor);
-    assert.equal((await cluster.equalDumps()).length, 2);
-    assert.deepEqual(
-      (await toArray(client.scheduled())).map((event) => event.id),
-      [later],
-    );
-    assert.equal((await client.group('held').info()).paused, true);
-    assert.equal((await client.projection('totals').info()).checkpoint, id);
-    await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), checkpoint);
-    for (const node of [one, two])
-      assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_damage_found_total 0$/m);
+      await killAll(cluster);
+      await start(cluster, release);
+      await client.transferLeadership(two.actor);
+      assert.equal((await cluster.equalDumps()).length, 2);
+      assert.deepEqual(
+        (await toArray(client.scheduled())).map((event) => event.id),
+        [later],
+      );
+      assert.equal((await client.group('held').info()).paused, true);
+      assert.equal((await client.projection('totals').info()).checkpoint, id);
+      await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), checkpoint);
+      for (const node of [one, two])
+        assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_damage_found_total 0$/m);
 
-    await killAll(cluster);
-    await start(cluster, 'current');
-    await versionActive(two, SUPPORTED_VERSIONS.highest);
-    await two.kill('SIGTERM');
-    await assertRefused(cluster, release, two, /identity has format 4/);
-    await start(cluster, 'current', [two]);
-    assert.equal((await cluster.equalDumps()).length, 2);
-  }),
-);
+      await killAll(cluster);
+      await start(cluster, 'current');
+      await versionActive(two, SUPPORTED_VERSIONS.highest);
+      await two.kill('SIGTERM');
+      await assertRefused(cluster, release, two, /identity has format 4/);
+      await start(cluster, 'current', [two]);
+      assert.equal((await cluster.equalDumps()).length, 2);
+    }),
+  );
