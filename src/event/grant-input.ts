@@ -11,7 +11,6 @@ export type GrantLists = Record<'actions' | 'streams' | 'namespaces' | 'groups',
  */
 export function grantsFrom(value: unknown, isIntended: (list: unknown) => boolean = () => false): GrantLists[] {
   if (!Array.isArray(value)) throw invalidArgument('permissions: is not a list');
-  if (value.length === 0) throw invalidArgument('permissions: is empty; specify at least one');
   return Array.from(value, (grant: Partial<GrantLists> | undefined, at) => {
     const field = `permissions[${at}]`;
     const isComplete = Array.isArray(grant?.streams) && Array.isArray(grant.namespaces);
@@ -31,4 +30,6 @@ export function grantsFrom(value: unknown, isIntended: (list: unknown) => boolea
 /** Without a user or permissions, a token gets all of the caller's permissions. A blank login form must not do that. */
 export function checkTokenLimits(request: object): void {
   for (const key of ['user', 'permissions']) if (key in request) requireValue(Reflect.get(request, key), key);
+  if ('permissions' in request && Array.isArray(request.permissions) && request.permissions.length === 0)
+    throw invalidArgument('permissions: is empty; omit it to grant all of them');
 }

@@ -29,6 +29,7 @@ test(
         const args = ['key', 'create', 'k', '--allow', 'read', flag, '', '--cluster-key', cluster.key.path];
         assert.notEqual((await cluster.command(cluster.node(1), args)).code, 0, flag);
       }
+      await assert.rejects(access.createKey('k', []), INVALID);
       assert.equal((await access.keys()).length, 1);
     });
 
@@ -68,8 +69,9 @@ test('HTTP refuses a grant with an empty list, unless it has the form that the A
     return (await fetch(`http://${address}/v1/${path}`, request)).status;
   };
   for (const [path, rest] of Object.entries({ tokens: {}, keys: { name: 'k' }, users: { name: 'u', password: 'p' } }))
-    for (const permissions of [[], ...LISTS.map((key) => [{ actions, [key]: [] }])])
+    for (const permissions of LISTS.map((key) => [{ actions, [key]: [] }]))
       assert.equal(await statusOf(path, { permissions, ...rest }), 400, inspect([path, permissions]));
+  assert.equal(await statusOf('tokens', { permissions: [] }), 400);
   assert.equal(await statusOf('tokens', { user: '', password: '' }), 400);
   assert.equal(await statusOf('tokens', { permissions: [{ actions, streams: [], namespaces: [], groups: [] }] }), 201);
 });
