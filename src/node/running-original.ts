@@ -5,7 +5,7 @@ import type { NodeParts } from './node-parts.js';
 
 /**
  * Rejects if the member that last ran on this directory still answers at its address, which makes the directory a copy.
- * Must run before this node serves its peers, so that it cannot answer its own probe, and before it records its address.
+ * Must run before this node serves its peers, or it could answer its own probe, and before it records its address.
  */
 export async function requireNoRunningOriginal(
   { directory, channel }: NodeParts,

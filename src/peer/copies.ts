@@ -35,7 +35,7 @@ export interface CopyDetectorOptions {
 export class CopyDetector {
   private readonly options: CopyDetectorOptions;
   /**
-   * The pending checks and the refusals, by instance and boot id. A copy that runs a release before 0.4.0 keeps dialing,
+   * The pending checks and the refusals, by instance and boot id. A copy on a release before 0.4.0 keeps dialing,
    * and must stay refused while its original restarts.
    */
   private readonly checks = new Map<string, Promise<void>>();

@@ -110,11 +110,11 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
     : message.commitIndex;
   // The leader sends only indexes that this server has acknowledged. If one is missing, acknowledged data was lost and
   // this server's votes cannot be trusted.
-  if (commitIndex > server.log.lastIndex)
+  if (commitIndex > server.acknowledgedAtMost)
     throw new FlotillaError(
       'ROLLED_BACK',
-      `entry ${commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}: this node's disk was ` +
-        'rolled back, for example to a volume snapshot, so it must resync from its peers',
+      `entry ${commitIndex} was acknowledged here, but the entries after ${server.acknowledgedAtMost} are lost: this ` +
+        "node's disk was rolled back, for example to a volume snapshot, so it must resync from its peers",
     );
   advanceCommit(server, commitIndex);
   const quiesced = agreesToQuiesce(server, from, message);

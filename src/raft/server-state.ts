@@ -162,6 +162,7 @@ export class ServerState {
   /** Whether the configurations list this server's actor id for a predecessor, an earlier instance with the same id. */
   hasStaleIdentity = false;
   private hardState: HardState;
+  private readonly startTerm: Term;
   private readonly deletedLog: LastEntry | undefined;
 
   constructor(options: CoreOptions) {
@@ -171,6 +172,7 @@ export class ServerState {
     this.nowMs = options.nowMs;
     this.diskPressure = options.diskPressure ?? 'ok';
     this.hardState = options.hardState;
+    this.startTerm = options.hardState.term;
     this.deletedLog = options.deletedLog;
     this.log = new TermIndex(options.begin, options.termStarts, options.lastIndex);
     this.configurations = new IndexedHistory(options.configurations);
@@ -232,6 +234,14 @@ export class ServerState {
    */
   isBehindDeletedLog(log: LastEntry): boolean {
     return this.deletedLog !== undefined && isBehind(log, this.deletedLog);
+  }
+
+  /**
+   * The highest index that this server can have acknowledged in the current term. A term is durable before its first
+   * acknowledgement, so if it is later than the stored one, all of them were sent since this server started.
+   */
+  get acknowledgedAtMost(): LogIndex {
+    return this.term > this.startTerm && this.deletedLog === undefined ? this.matchedIndex : this.log.lastIndex;
   }
 
   get leader(): ActorId | undefined {

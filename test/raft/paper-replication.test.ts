@@ -381,3 +381,17 @@ test('throws on a second leader in one term, or on a leader that contradicts the
     { code: 'ROLLED_BACK', message: /entry 9 was acknowledged here/ },
   );
 });
+
+test('a follower that has forgotten a term does not commit the stale entries that its leader had replaced', () => {
+  const cluster = new Cluster([1, 2, 3]);
+  cluster.inject(1, 3, ...append(1, [1, 1, 1], 1, 3));
+  cluster.persist(3);
+  cluster.crashed(3);
+  cluster.restart(3);
+  assert.throws(
+    () =>
+      cluster.inject(2, 3, { type: 'heartbeat', term: term(2), commitIndex: logIndex(2), round: 1, quiesce: false }),
+    { code: 'ROLLED_BACK' },
+  );
+  assert.equal(cluster.node(3).core.commitIndex, 0);
+});
