@@ -12,8 +12,11 @@ for example during an election. If a request was sent but its outcome is unknown
 | A read | It is sent again, or resumed after the last result |
 | An append | It is sent again, and the stream [deduplicates it](../guides/producing.md#retries) |
 | A consumer's connection | The consumer rejoins, and its unsettled events are redelivered |
-| An idempotent change, such as \`group.set()\` | It is sent again. This can overwrite a change that someone else made in between |
-| Any other change, such as \`group.reset()\` | It is not sent again. The call rejects with an [\`uncertain\` error](../guides/typescript.md#errors), and the CLI exits with code 4. Check the state before you repeat it |
+| An idempotent change, such as \`group.set()\` | It is sent again, and can overwrite a change made in between |
+| Any other change, such as \`group.reset()\` | It is not sent again |
+
+In the last case, the call rejects with an [\`uncertain\` error](../guides/typescript.md#errors), and the CLI exits with
+code 4. Check the state before you repeat it.
 
 ## Changes
 
