@@ -34,7 +34,12 @@ async function receivedBy(release: string, { bytes }: LogRecord): Promise<LogRec
 test('0.2.0 receives a snapshot as the kind that it knows, with the same account and log position', async () => {
   for (let size = 0; size < 200; size++) {
     const place = { firstCounter: 1, lastId: { counter: counter(2), actor: actorId(1) }, lastIndex: logIndex(3) };
-    const snapshot = { ...place, key: Buffer.alloc(32, 1), state: Buffer.alloc(size, size), account: 'cluster' };
+    const snapshot = {
+      ...place,
+      key: new Uint8Array(32).fill(1),
+      state: new Uint8Array(size).fill(size),
+      account: 'cluster',
+    };
     const stored = sealed('attributed-snapshot', encodeAggregateSnapshot(snapshot));
     const copy = await receivedBy('0.2.0', stored);
     assert.equal(copy.kind, 'aggregate-snapshot');

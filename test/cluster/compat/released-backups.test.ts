@@ -45,7 +45,7 @@ for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
           const args = [program, 'backup', '--all', 'backup', '-H', node.address, ...key];
           return new CommandProcess(process.execPath, args, { cwd }).result();
         };
-        const post = async (stream: string, key: string): Promise<void> => {
+        const post = async (stream: string, key: string): Promise<boolean> => {
           const authorization = isSecure ? { authorization: `Bearer ${secret}` } : {};
           const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...authorization };
           const target = { host: '127.0.0.1', port: node.port + 1000, path: `/v1/streams/${stream}/events` };
@@ -58,12 +58,15 @@ for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
             agent: false,
           });
           const [response] = await once(request.end('[{"namespace":"/app/http"}]'), 'response');
-          assert.ok(response.resume().statusCode < 300, `status ${response.statusCode}`);
+          const { statusCode } = response.resume();
+          // A new or restored stream is briefly not ready.
+          assert.ok(statusCode < 300 || statusCode === 503, `status ${statusCode}`);
+          return statusCode < 300;
         };
         const use = async (stream: string, name: string): Promise<void> => {
           await using app = new Client({ hosts: node.address, stream, ...asApp });
-          await using manager = admin.forStream(stream);
-          await post(stream, name);
+          await using manager = new Client({ hosts: node.address, stream, ...asAdmin });
+          await until('the append is accepted', () => post(stream, name));
           await manager.webhook(name).create({ url: 'http://127.0.0.1:1/', glob: '/none' });
           await useGroup(app, name);
           if (!hasSnapshots) return;
@@ -86,8 +89,9 @@ for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
         for (const stream of STREAMS) {
           const client = cluster.client({ ...asAdmin, stream });
           const copy = `${stream}-copy`;
-          await restoreInto({ client, backupDirectory: join(cwd, 'backup', stream), stream: copy });
-          for (const key of ['early', 'incremental']) await post(copy, key);
+          const folder = `${stream}@${(await client.stream()).incarnation.slice(0, 8)}`;
+          await restoreInto({ client, backupDirectory: join(cwd, 'backup', folder), stream: copy });
+          for (const key of ['early', 'incremental']) await until('the retry is accepted', () => post(copy, key));
           assert.deepEqual(await contentsOf(cluster.client({ ...asAdmin, stream: copy })), await contentsOf(client));
           if (hasSnapshots) await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
         }

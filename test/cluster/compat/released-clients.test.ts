@@ -90,7 +90,10 @@ for (const release of releases()) {
         if (delivered.push(event.text()) === 4) break;
       assert.deepEqual(delivered, ['7', '57', '107', '157']);
       await client.createStream('features');
-      await using features = client.forStream('features');
+      await using features = new (await releasedClient(release))({
+        hosts: cluster.node(1).address,
+        stream: 'features',
+      });
       const api = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1`;
       await useStream(features, `${api}/streams/features`);
       if (!isBefore020) await useVersion4(features, api);

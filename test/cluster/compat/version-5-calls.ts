@@ -1,6 +1,7 @@
 /** Uses the calls, and the fields of older calls, that release 0.3.0 added. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { parseEventId } from '../../../src/event/index.js';
 import { until } from '../../support/until.js';
 import { toArray } from './to-array.js';
 
@@ -54,5 +55,6 @@ async function useErasure(client: FlotillaClient, id: string): Promise<void> {
     (await toArray(client.erasures())).map(({ events, reason }) => [events, reason]),
     [[1, 'request 481']],
   );
-  assert.equal((await toArray(client.exportErasures())).length, 1);
+  const ranges = (await toArray(client.exportErasures())).flatMap((erased) => erased.ranges);
+  assert.ok(ranges.some(([first]) => first === parseEventId(id, 'id').counter));
 }
