@@ -136,7 +136,7 @@ async function trim(client: FlotillaClient): Promise<void> {
   await client.setStream({ maxEvents: 1 });
   await until('the first segment is deleted', async () => {
     const parts = await toArray(client.readLog()).catch(() => []);
-    return (parts.find((part) => part.kind === 'records')?.records[0]?.index ?? 0) > 1;
+    return (parts.flatMap((part) => (part.kind === 'records' ? part.records : []))[0]?.index ?? 0) > 1;
   });
   await client.setStream({ maxEvents: null });
 }
