@@ -41,7 +41,7 @@ function readableRecord(bytes: Uint8Array, version: number): Uint8Array {
   // The client's own error would ask for an upgrade of the node.
   throw new FlotillaError(
     'UPGRADE_NEEDED',
-    `record ${index} (${purgedBy === undefined ? kind : 'purged'}) uses a feature of cluster version ${needed}, which ` +
+    `record ${index} (${purgedBy === undefined ? kind : 'purged'}) requires cluster version ${needed}, which ` +
       'this client cannot read; upgrade the program that takes the backup, and run it on the same directory',
   );
 }

@@ -380,6 +380,7 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
     };
   throw new FlotillaError(
     'FOREIGN_NODE',
-    `a snapshot has format ${String(format)}; this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,
+    `a snapshot has format ${String(format)}; ` +
+      `this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,
   );
 }
