@@ -2,6 +2,7 @@ import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
 import { isAlias } from './aliases.js';
 import { similarName } from './command-word.js';
+import { checkDryRunVariable } from './dry-run-variable.js';
 import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './io/environment.js';
 import { FILTER_OPTIONS } from './io/filter-options.js';
 import { checkRewrittenPaths } from './io/git-bash.js';
@@ -31,6 +32,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   if (SERVERS.test(name) || command.commands.length > 0) return;
   command.hook('preAction', async () => {
     checkRewrittenPaths(command);
+    checkDryRunVariable(command, name);
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
     for (const option of command.options) reportIgnoredVariable(command, option, name);
     if (name === 'group set' || name === 'webhook set') checkNewFilter(new Settings(command));
@@ -53,8 +55,7 @@ function watchValues(command: Command, option: Option, name: string): void {
   const values = new Set<string>();
   // Values can be secrets, so the messages do not quote them.
   command.on(`option:${option.name()}`, (value: string) => {
-    if (command.options.some(({ long, short }) => value === long || value === short))
-      warn(`${value} was taken as the value of ${option.long}; is that value missing?`);
+    checkSwallowedFlag(command, option, value);
     if (value.startsWith('=') && process.argv.includes(`${option.short}${value}`))
       warn(`the "=" after ${option.short} is part of the value; use a space instead`);
     if (
@@ -67,6 +68,17 @@ function watchValues(command: Command, option: Option, name: string): void {
     if (!isOverridable) command.error(`error: ${problem}, but takes a single value`, { exitCode: EXIT.usage });
     warn(`${problem}; using the last value${option.short === '-H' ? '. Separate several hosts with commas' : ''}`);
   });
+}
+
+/** If a shell variable is empty, as in `--reason $REASON --dry-run`, the option takes the next flag as its value. */
+function checkSwallowedFlag(command: Command, option: Option, value: string): void {
+  const [flag] = value.split('=', 1);
+  const swallowed = command.options.find(({ long, short }) => flag === long || value === short);
+  if (swallowed === undefined || process.argv.includes(`${option.long}=${value}`)) return;
+  const problem = `${flag} was taken as the value of ${option.long}; is that value missing?`;
+  if (swallowed.name() === 'dry-run' || (command.name() === 'erase' && swallowed.required))
+    command.error(`error: ${problem} If not, write ${option.long}=VALUE`, { exitCode: EXIT.usage });
+  warn(problem);
 }
 
 function checkStream(command: Command, name: string): void {

@@ -92,7 +92,7 @@ export const OPTED_IN: Readonly<Record<string, string>> = {
   'stream create': `${RETENTION} writer replicas json`,
   'stream list': 'json',
   'stream show': 'json',
-  'stream set': 'writer schema dead-letter yes json',
+  'stream set': 'writer schema dead-letter dry-run yes json',
   'stream discard-snapshots': 'json',
   'stream delete': 'yes',
   'key create': 'allow on namespace rate-limit json',

@@ -152,6 +152,9 @@ export async function setStream(
   options: SetStreamOptions,
 ): Promise<StreamInfo | RetentionPreview> {
   checkChanges(changes, 'changes');
+  const name: unknown = Reflect.get(changes, 'name');
+  if (typeof name === 'string' && name.toLowerCase() !== context.stream.toLowerCase())
+    throw invalidArgument(`changes.name: this client changes stream "${context.stream}"; use forStream() for another`);
   const request = { stream: context.stream, settings: settingsToProto(changes) };
   const call = { signal: signalOf(options, checkSetOptions) };
   if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));

@@ -16,12 +16,12 @@ async function commandNamed(name: string): Promise<Command> {
 }
 
 /** Parses a command line with one option's variable set. Returns whether the option is set, and the warnings. */
-async function withVariable(context: TestContext, name: string, args: string, option: string) {
+async function withVariable(context: TestContext, name: string, args: string, option: string, value = '1') {
   const command = (await commandNamed(name)).option('--added-later <value>').exitOverride();
   addFlagChecks(command, name, async () => []);
   const variable = `FLOTILLA_CLIENT_${option.replaceAll('-', '_').toUpperCase()}`;
   const { mock } = context.mock.method(process.stderr, 'write', () => true);
-  process.env[variable] = '1';
+  process.env[variable] = value;
   try {
     // A flag that the action does not read would cause another warning.
     const readAll = (): void => {
@@ -29,7 +29,8 @@ async function withVariable(context: TestContext, name: string, args: string, op
     };
     await command.action(readAll).parseAsync(args.split(' ').filter(Boolean), { from: 'user' });
     const stderr = mock.calls.map((call) => call.arguments[0]).join('');
-    return { isSet: new Settings(command).isGiven(option), stderr, variable };
+    const exists = command.options.some((each) => each.name() === option);
+    return { isSet: exists && new Settings(command).isGiven(option), stderr, variable };
   } finally {
     mock.restore();
     Reflect.deleteProperty(process.env, variable);
@@ -82,6 +83,47 @@ test('released variables apply without a warning, and so does a flag that overri
 test('erase does not guess whether a variable selects a backup instead of the cluster', async (context) => {
   const expected = { exitCode: 2, message: /FLOTILLA_CLIENT_BACKUP.*use --backup, or unset/ };
   await assert.rejects(withVariable(context, 'erase', '--tag a --yes', 'backup'), expected);
+});
+
+test('a destructive command does not run for real if the environment asks for a dry run', async (context) => {
+  const preview = await withVariable(context, 'stream set', '--max-events 1', 'dry-run');
+  assert.deepEqual([preview.isSet, preview.stderr], [true, '']);
+  for (const [name, args] of [
+    ['stream delete', 's --yes'],
+    ['stream discard-snapshots', ''],
+    ['group reset', 'g --to end'],
+    ['group set', 'g -n /a'],
+    ['projection rebuild', 'p'],
+    ['scheduled cancel', '1.1'],
+    ['key revoke', 'k'],
+    ['cluster remove', '2'],
+    ['cluster recover', '--yes-lose-events'],
+    ['repair', '--yes-lose-events'],
+    ['restore', 'backup'],
+  ] as const) {
+    const refusal = { exitCode: 2, message: /FLOTILLA_CLIENT_DRY_RUN.*unset/ };
+    for (const value of ['1', 'ture'])
+      await assert.rejects(withVariable(context, name, args, 'dry-run', value), refusal, name);
+    await withVariable(context, name, args, 'dry-run', 'false');
+  }
+  for (const [name, args] of [
+    ['stream create', 's'],
+    ['repair', ''],
+    ['repair', '--yes-lose-events --dry-run'],
+    ['restore', 'backup --verify-only'],
+  ] as const)
+    await assert.doesNotReject(withVariable(context, name, args, 'dry-run'), name);
+});
+
+test('an option without its value does not swallow a dry run, a limit or part of a selector', async (context) => {
+  for (const [name, args] of [
+    ['erase', '--tag a --yes --reason --dry-run'],
+    ['erase', '--type a --yes --reason --tag=customer:7'],
+    ['erase', '--type a --yes --reason --max-events=1'],
+    ['stream set', '--max-events 1 --writer --dry-run'],
+  ] as const)
+    await assert.rejects(withVariable(context, name, args, 'json'), { exitCode: 2, message: /value missing/ }, args);
+  assert.match((await withVariable(context, 'produce', '-d --json', 'host')).stderr, /^warning: --json was taken/);
 });
 
 test('every option that opts in exists', async () => {

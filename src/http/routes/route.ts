@@ -100,6 +100,7 @@ export function apiRoute<const P extends Parameters = Record<never, never>>(
   const isQueryOnly = operation.query !== undefined && operation.body === undefined;
   const checked: Route['run'] = async (request) => {
     if (isQueryOnly) await request.body.requireEmpty(Object.keys(parameters));
+    else if (method === 'DELETE' && operation.body === undefined) await request.body.refuseDryRun();
     return run(request, parseQuery(parameters, request.query));
   };
   return { method, path, operation, run: checked };

@@ -72,10 +72,19 @@ export class RequestBody {
 
   /** Rejects a body on a route that reads only these query parameters. An empty object is allowed. */
   async requireEmpty(parameters: readonly string[]): Promise<void> {
-    const { headers } = this.options.request;
-    if (Number(headers['content-length'] ?? 0) === 0 && headers['transfer-encoding'] === undefined) return;
-    if (/^(?:\{\s*\}|null|"")?$/.test((await this.text()).trim())) return;
+    if (this.isAbsent || /^(?:\{\s*\}|null|"")?$/.test((await this.text()).trim())) return;
     throw invalidArgument(`${BODY}: this request takes no body; use the query parameters ${parameters.join(', ')}`);
+  }
+
+  /** For a deletion that ignores its body. Any other content is allowed, because some clients send the resource. */
+  async refuseDryRun(): Promise<void> {
+    if (!this.isAbsent && /"dry[_-]?run"\s*:\s*"?(?:true|yes|1)/i.test(await this.text()))
+      throw invalidArgument(`${BODY}: this request has no dry run, so nothing was deleted; omit the body to delete`);
+  }
+
+  private get isAbsent(): boolean {
+    const { headers } = this.options.request;
+    return Number(headers['content-length'] ?? 0) === 0 && headers['transfer-encoding'] === undefined;
   }
 
   private async text(): Promise<string> {

@@ -94,6 +94,20 @@ test('HTTP rejects a body if part of it would be ignored', async () => {
   assert.equal((await post('groups/h/parked/replay', '{}')).status, 200);
 });
 
+test('a deletion over HTTP does not ignore a dry run in its body', async () => {
+  await client.createStream('kept');
+  const url = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/kept`;
+  const remove = (body: string) =>
+    fetch(url, { method: 'DELETE', headers: { 'content-type': 'application/json' }, body });
+  for (const body of ['{"dryRun":true}', '{"dry_run": "yes"}']) assert.equal((await remove(body)).status, 400);
+  assert.equal((await remove('{"name":"kept","dryRun": false}')).status, 200);
+});
+
+test("retention that names another stream is not applied to the client's stream", async () => {
+  const changes = { name: 'logs', maxEvents: 1000 };
+  await assert.rejects(client.setStream(changes), { code: 'INVALID_ARGUMENT', message: /forStream/ });
+});
+
 test('each load of an aggregate starts from a fresh state and reads the whole namespace subtree', async (context) => {
   const warnings = captureWarnings(context);
   const namespaces = ['/cart', '/cart/a', '/cart/.b', '/cart/.b/.c/d'];
