@@ -11,7 +11,6 @@ import {
   type PageRequest,
   parseBoolean,
   parseQuantity,
-  parseSecretFile,
   quantityHint,
 } from '../../src/base/index.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
@@ -312,9 +311,7 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
 /** Derives the certificate authority from --cluster-key. */
 export async function authorityOf(settings: Settings) {
   const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
-  const key = settings.parsed('cluster-key', (value) =>
-    ClusterKey.isKey(value) ? ClusterKey.parse(value) : parseSecretFile(value, readTextFile, ClusterKey.parse),
-  );
+  const key = settings.parsed('cluster-key', (value) => ClusterKey.fromOption(value, readTextFile));
   if (key === undefined) return settings.missing('cluster-key', ': specify the key file that the nodes use');
   return new CertificateAuthority(key.authorityKey);
 }

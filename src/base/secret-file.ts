@@ -5,7 +5,12 @@ import { containsSecret, MASK } from './secrets.js';
  * Reads and parses a file that holds a secret. An error starts with the path, unless that may be the secret itself. It
  * has no cause, because the system's error repeats the path.
  */
-export function parseSecretFile<T>(path: string, read: (path: string) => string, parse: (text: string) => T): T {
+export function parseSecretFile<T>(
+  path: string,
+  read: (path: string) => string,
+  parse: (text: string) => T,
+  expected = 'the path of a file, not its contents',
+): T {
   let text: string | undefined;
   try {
     text = read(path);
@@ -15,7 +20,7 @@ export function parseSecretFile<T>(path: string, read: (path: string) => string,
     const code: unknown = Reflect.get(new Object(error), 'code') ?? 'unknown error';
     throw new Error(
       `the file ${MASK} can't be read (${code}); its name is hidden because it may be a secret. ` +
-        'Specify the path of a file, not its contents',
+        `Specify ${expected}`,
     );
   }
 }

@@ -74,6 +74,8 @@ export function channelSecurity({ authorities = [], identity, apiKey }: ChannelS
   try {
     const secure = credentials.createSsl(roots, bytesOf(identity?.key), bytesOf(identity?.certificate));
     const security = roots === null ? ({ headers, usesDefaultRoots: true } as const) : { headers };
+    // Keeps the credential out of the output if an application logs or serializes its client.
+    Object.defineProperty(security, 'headers', { enumerable: false });
     return withParts(security, { credentials: withoutAddressAsServerName(secure), options });
   } catch (cause) {
     throw invalidArgument(`the certificates can't be used: ${messageOf(cause)}`, { cause });

@@ -1,5 +1,5 @@
 import { createECDH, createPrivateKey, hkdfSync, type KeyObject, randomBytes } from 'node:crypto';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument, parseSecretFile } from '../base/index.js';
 
 /** Makes a leaked key recognizable to people and to secret scanners. */
 const PREFIX = 'flotilla-cluster-key-';
@@ -29,6 +29,13 @@ export class ClusterKey {
   /** @internal Whether an option's value is a key itself, and not the path of a key file. */
   static isKey(value: string): boolean {
     return KEY_FORM.test(value.trim());
+  }
+
+  /** @internal Reads the value of `--cluster-key`, which is a key or the path of a key file. */
+  static fromOption(value: string, readFile: (path: string) => string): ClusterKey {
+    if (ClusterKey.isKey(value)) return ClusterKey.parse(value);
+    const expected = 'the path of a key file, or the whole key as flotilla keygen prints it, without quotes or Base64';
+    return parseSecretFile(value, readFile, ClusterKey.parse, expected);
   }
 
   /** Parses the text of a key file. Throws INVALID_ARGUMENT, without quoting the text. */

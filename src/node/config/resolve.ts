@@ -1,13 +1,5 @@
 import { resolve } from 'node:path';
-import {
-  actorId,
-  containsSecret,
-  defaultSegmentBytes,
-  LIMITS,
-  maskSecrets,
-  messageOf,
-  parseSecretFile,
-} from '../../base/index.js';
+import { actorId, containsSecret, defaultSegmentBytes, LIMITS, maskSecrets, messageOf } from '../../base/index.js';
 import { plainSettings } from '../../machine/stream/index.js';
 import { ClusterKey } from '../../security/index.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
@@ -124,7 +116,7 @@ function clusterKeysOf(
 ): ClusterKey[] {
   return values.flatMap((value) => {
     try {
-      return ClusterKey.isKey(value) ? ClusterKey.parse(value) : parseSecretFile(value, readFile, ClusterKey.parse);
+      return ClusterKey.fromOption(value, readFile);
     } catch (error) {
       problems.push(`${source}: ${messageOf(error)}`);
       return [];
