@@ -7,7 +7,8 @@ import { clientCommand, Settings, streamOf, withReader } from '../io/options.js'
 import { printResult, tableOf, warn } from '../io/output.js';
 
 export const PERMISSION_HELP = `Actions: append, read, consume (consumer groups and channels), manage (streams,
-consumer groups, channels and webhooks), monitor (status and metrics), admin (all).
+consumer groups, channels and webhooks), erase, monitor (status and metrics),
+admin (all).
 Roles: producer (append), consumer (read and consume).`;
 
 export function addPermissionOptions(command: Command): Command {

@@ -16,7 +16,7 @@ import { checkOptions, checkText, checkTexts, wordOf } from './arguments.js';
 import { callWithRetry, unsupported } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
-import { type Grant, permissionsOf, tokenPermissionsOf } from './grants.js';
+import { type Grant, permissionsOf } from './grants.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 import { markReturned } from './returned-lists.js';
@@ -166,7 +166,7 @@ export class Access {
   async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, permissions: permissionsOf(permissions), rateLimits };
+    const request = { name, permissions: permissionsOf(permissions, 'account'), rateLimits };
     const asking = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, asking);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
@@ -224,7 +224,7 @@ export class Access {
     checkText(name, 'name');
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, password, permissions: permissionsOf(permissions), rateLimits };
+    const request = { name, password, permissions: permissionsOf(permissions, 'account'), rateLimits };
     const asking = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, asking);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
@@ -286,10 +286,11 @@ export class Access {
     // The protocol treats a lifetime of 0 as unrestricted, so reject it here.
     if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
     const { user = '', password = '', permissions, lifetimeMs = 0 } = options;
+    checkRange('lifetimeMs', lifetimeMs, 0, Number.MAX_SAFE_INTEGER);
     const request = {
       user,
       password,
-      permissions: permissions === undefined ? [] : tokenPermissionsOf(permissions),
+      permissions: permissions === undefined ? [] : permissionsOf(permissions, 'token'),
       lifetimeMs,
     };
     // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to

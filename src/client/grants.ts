@@ -1,5 +1,5 @@
 import type { Action, Permission, Role } from '../base/index.js';
-import { type GrantLists, grantsFrom } from '../event/index.js';
+import { emptyListWarning, type GrantLists, grantsFrom } from '../event/index.js';
 import { optionsCheck } from './option-check.js';
 import { wasReturned } from './returned-lists.js';
 import { warnOnce } from './warnings.js';
@@ -17,19 +17,10 @@ const checkSpelling = optionsCheck<Grant>(
   { refused: /(?:)/ },
 );
 
-export function permissionsOf(grants: readonly Grant[]): GrantLists[] {
+export function permissionsOf(grants: readonly Grant[], holder: 'token' | 'account'): GrantLists[] {
   if (Array.isArray(grants)) for (const [at, grant] of grants.entries()) checkSpelling(grant, `permissions[${at}]`);
-  return grantsFrom(grants, wasReturned);
-}
-
-/**
- * A complete permission cannot be refused, because it may be a copy of a returned one. But the namespaces of a token
- * are usually computed for each user, so an empty list beside other limits is more likely a mistake.
- */
-export function tokenPermissionsOf(grants: readonly Grant[]): GrantLists[] {
-  const permissions = permissionsOf(grants);
-  for (const [at, { streams = [], namespaces }] of grants.entries())
-    if (namespaces?.length === 0 && !wasReturned(namespaces) && (streams.length > 0 || wasReturned(streams)))
-      warnOnce(`permissions[${at}].namespaces: is empty, so the token covers all namespaces; omit it if you mean that`);
+  const permissions = grantsFrom(grants, wasReturned);
+  const warning = emptyListWarning(grants, holder, wasReturned);
+  if (warning !== undefined) warnOnce(warning);
   return permissions;
 }

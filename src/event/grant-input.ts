@@ -27,6 +27,27 @@ export function grantsFrom(value: unknown, isIntended: (list: unknown) => boolea
   });
 }
 
+/**
+ * Describes an empty list that {@link grantsFrom} accepted, but that was probably computed. A complete permission
+ * cannot be refused, because it may be a copy of a returned one. But only gRPC returns an empty `groups`, and the
+ * namespaces of a token are usually computed for each user.
+ */
+export function emptyListWarning(
+  grants: readonly { readonly [List in keyof GrantLists]?: readonly string[] | undefined }[],
+  holder: 'token' | 'account',
+  isIntended: (list: unknown) => boolean = () => false,
+): string | undefined {
+  for (const [at, { streams = [], namespaces, groups }] of grants.entries()) {
+    const about = (list: string): string =>
+      `permissions[${at}].${list}: is empty, so the ${holder} covers all ${list}; omit it if you mean that`;
+    const hasStreams = streams.length > 0 || isIntended(streams);
+    if (holder === 'token' && hasStreams && namespaces?.length === 0 && !isIntended(namespaces))
+      return about('namespaces');
+    if (groups?.length === 0 && (hasStreams || Boolean(namespaces?.length))) return about('groups');
+  }
+  return undefined;
+}
+
 /** Without a user or permissions, a token gets all of the caller's permissions. A blank login form must not do that. */
 export function checkTokenLimits(request: object): void {
   for (const key of ['user', 'permissions']) if (key in request) requireValue(Reflect.get(request, key), key);

@@ -1,11 +1,11 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js';
-import { checkTokenLimits, grantsFrom } from '../../event/index.js';
+import { checkTokenLimits, emptyListWarning, grantsFrom } from '../../event/index.js';
 import type { ApiKey, User } from '../../machine/cluster/index.js';
 import type { Revocation, Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/response-schemas.js';
 import type { Schema } from '../openapi/schema.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute, json, type Route, type RouteResponse } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const NAMES = { type: 'array', items: { type: 'string' } } as const;
@@ -108,7 +108,7 @@ export function keyRoutes({ access }: Service): Route[] {
         const { permissions, rateLimits = [], ...key } = await body.json(NEW_KEY);
         const request = { ...key, permissions: grantsFrom(permissions), rateLimits };
         const { apiKey, secret } = await access.createApiKey(caller, request);
-        return json(201, { ...accountToJson(apiKey), secret });
+        return granted({ ...accountToJson(apiKey), secret }, emptyListWarning(permissions, 'account'));
       },
     ),
     apiRoute(
@@ -159,7 +159,7 @@ export function userRoutes({ access }: Service): Route[] {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
         const request = { ...user, permissions: grantsFrom(permissions), rateLimits };
         const created = await access.createUser(caller, request);
-        return json(201, accountToJson(created));
+        return granted(accountToJson(created), emptyListWarning(permissions, 'account'));
       },
     ),
     apiRoute(
@@ -216,10 +216,15 @@ export function tokenRoutes({ tokens }: Service): Route[] {
         const { permissions, ...asked } = await body.json(NEW_TOKEN);
         const request = { ...asked, permissions: permissions && grantsFrom(permissions) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
-        return json(201, { token, expires: new Date(expiresMs).toISOString() });
+        const expires = new Date(expiresMs).toISOString();
+        return granted({ token, expires }, emptyListWarning(permissions ?? [], 'token'));
       },
     ),
   ];
+}
+
+function granted(value: unknown, warning: string | undefined): RouteResponse {
+  return { headers: warning === undefined ? {} : { Warning: `299 - "${warning}"` }, ...json(201, value) };
 }
 
 /** Omits the secret and password hashes. */

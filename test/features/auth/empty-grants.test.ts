@@ -33,6 +33,10 @@ test(
       assert.equal((await access.keys()).length, 1);
     });
 
+    await context.test('is refused if its lifetime is not a positive whole number', async () => {
+      for (const lifetimeMs of [Number.NaN, 0.5, -1]) await assert.rejects(access.createToken({ lifetimeMs }), INVALID);
+    });
+
     await context.test("does not fall back to all of the caller's permissions", async () => {
       const logins = [undefined, ''].map((blank) => ({ user: blank, password: blank }));
       for (const options of [{ permissions: undefined }, { permissions: [] }, { actions }, ...logins])
@@ -56,6 +60,8 @@ test(
       assert.deepEqual(warnings, []);
       await access.createToken({ permissions: [{ actions, streams: ['default'], namespaces: [] }] });
       assert.match(String(warnings), /covers all namespaces/);
+      await access.createKey('worker', [{ actions, streams: ['default'], namespaces: ['/a'], groups: [] }]);
+      assert.match(String(warnings), /covers all groups/);
     });
   }),
 );
@@ -74,4 +80,17 @@ test('HTTP refuses a grant with an empty list, unless it has the form that the A
   assert.equal(await statusOf('tokens', { permissions: [] }), 400);
   assert.equal(await statusOf('tokens', { user: '', password: '' }), 400);
   assert.equal(await statusOf('tokens', { permissions: [{ actions, streams: [], namespaces: [], groups: [] }] }), 201);
+});
+
+test('HTTP warns if a token names its stream and has an empty list of namespaces', async (context) => {
+  const apis = new HttpApis();
+  context.after(() => apis.close());
+  const address = await apis.serve({ tokens: { createToken: async () => ({ token: 't', expiresMs: 0 }) } });
+  const warningFor = async (namespaces: string[]): Promise<string | null> => {
+    const body = JSON.stringify({ permissions: [{ actions, streams: ['default'], namespaces }] });
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+    return (await fetch(`http://${address}/v1/tokens`, request)).headers.get('warning');
+  };
+  assert.match(String(await warningFor([])), /covers all namespaces/);
+  assert.equal(await warningFor(['/t/a/**']), null);
 });
