@@ -68,7 +68,7 @@ export class ProjectionMonitor {
   constructor(options: ProjectionMonitor['options'], index: EventIndex, projections: Projections) {
     const { group, budget } = options;
     this.options = options;
-    this.log = { group, index, turns: budget.turns, countingReads: budget.countingReads };
+    this.log = { group, index, slices: budget.turns, countingReads: budget.countingReads };
     this.projections = projections;
   }
 
@@ -173,7 +173,7 @@ export class ProjectionMonitor {
   async matches(filter: StoredFilter, event: Event): Promise<boolean> {
     const { namespaces, condition } = compileStoredFilter(filter);
     if (!namespaces.matches(event.namespace)) return false;
-    return condition === undefined || (await runSliced(this.log.turns, condition(event)));
+    return condition === undefined || (await runSliced(this.log.slices, condition(event)));
   }
 
   /** Returns the id of the first event in a range that matches `added`, but not the previous filter. */

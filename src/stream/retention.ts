@@ -61,7 +61,7 @@ export class Retention {
   }
 
   /** Reschedules the next check after a possible state change. Called frequently. */
-  notice(): void {
+  onTurn(): void {
     const dueMs = this.nextDueMs();
     if (dueMs === Number.POSITIVE_INFINITY ? this.dueMs === dueMs : this.dueMs <= dueMs) return;
     this.dueMs = dueMs;
@@ -132,7 +132,7 @@ export class Retention {
       this.nextCheckMs = clock.nowMs() + LIMITS.retentionRetryMs;
     }
     this.isChecking = false;
-    this.notice();
+    this.onTurn();
   }
 
   private async enforce(): Promise<void> {

@@ -171,7 +171,7 @@ export class Stream {
       },
     });
     this.retention = retention;
-    const parts = { group, index, events: this.events, turns, scheduler, consumers };
+    const parts = { group, index, events: this.events, slices: turns, scheduler, consumers };
     this.erasures = new Eraser({ observer: streamObserver?.erasure, ...parts });
     const purger = new Purger(options, hidden, index);
     this.purge = purger;
@@ -179,7 +179,7 @@ export class Stream {
   }
 
   /** Notifies the stream's parts, in this order, after each turn of the Raft group and when it stops. */
-  private listen(parts: readonly { notice(): void; stop?(): void }[]): void {
+  private listen(parts: readonly { onTurn(): void; stop?(): void }[]): void {
     const { group, clock, streamObserver } = this.options;
     const logTime = new LogTimeCorrector(this.options);
     let { firstCounter } = this.state.begin;
@@ -187,7 +187,7 @@ export class Stream {
       turned: () => {
         const { appliedIndex, begin } = this.state;
         this.positions.note(arrivalMs(clock), appliedIndex);
-        for (const part of parts) part.notice();
+        for (const part of parts) part.onTurn();
         if (begin.firstCounter > firstCounter) streamObserver?.removed(begin.firstCounter - firstCounter);
         ({ firstCounter } = begin);
       },
@@ -451,9 +451,9 @@ export class Stream {
   parkedCopies(
     group: string,
     range: CounterRange,
-    turns: TimeSlices,
+    slices: TimeSlices,
   ): AsyncGenerator<readonly Event[], void, undefined> {
-    return parkedCopies({ group: this.group, index: this.index, turns }, group, range);
+    return parkedCopies({ group: this.group, index: this.index, slices }, group, range);
   }
 
   /** Uses 53 random bits, so that ids are not reused even after the stream is restored to an earlier state. */

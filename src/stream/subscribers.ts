@@ -38,7 +38,7 @@ export class Subscribers {
   }
 
   /** Ends the reads of deleted channels. Called frequently. */
-  notice(): void {
+  onTurn(): void {
     const { channels } = this.group.state.machine;
     if (channels === this.seen) return;
     this.seen = channels;

@@ -11,7 +11,7 @@ import {
   formatEventId,
 } from '../../src/event/index.js';
 import { eventAt, startPosition } from '../../src/service/read/read-position.js';
-import { Feed } from '../../src/stream/consumers/feed.js';
+import { GroupFeed } from '../../src/stream/consumers/feed.js';
 import { type Stream, UNSLICED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { readWith } from '../service/read-fixture.js';
@@ -190,7 +190,7 @@ test('a batch gets its receipt if retention removes it while its dead letters ar
 test('a consumer group continues if retention removes the record at its cursor but no unread event', async (t) => {
   const { cluster, stream, append, keepFrom } = await leaderWithEvents(t, '/a', '/a');
   const { group, budget } = stream['options'];
-  const feed = new Feed({ group, index: stream.index, turns: budget.turns }, groupAt(0));
+  const feed = new GroupFeed({ group, index: stream.index, slices: budget.turns }, groupAt(0));
   const terms = { quota: () => Number.POSITIVE_INFINITY, isDeferred: () => false, onSettled: () => undefined };
   const read = async () => (await Promise.all([feed.read(terms), cluster.settle()]))[0];
   assert.equal((await read()).length, 2);

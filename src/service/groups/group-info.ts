@@ -54,7 +54,7 @@ export interface GroupInfo
 /** Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. */
 export function infoOf(stream: Stream, name: string): GroupInfo {
   const group = groupOf(stream, name);
-  return describe(stream, group, stream.consumers.figuresOf(group));
+  return describe(stream, group, stream.consumers.statsOf(group));
 }
 
 /** Like {@link infoOf}, but waits briefly for the backlog to be counted. */

@@ -4,7 +4,7 @@ import type { Clock } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { groupFilter } from './selected.js';
-import { type Count, type CountedLog, EventSet, rangeOf, sumOf, Tally } from './tally.js';
+import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from './tally.js';
 
 export interface BacklogStats {
   /** Matching events that are retained and not settled, including replays. */
@@ -31,7 +31,7 @@ export class Backlog {
   readonly filter: StoredFilter;
   private readonly log: CountedLog;
   private readonly clock: Clock;
-  private readonly tallies: Readonly<Record<Part, Tally>>;
+  private readonly tallies: Readonly<Record<Part, EventTally>>;
 
   constructor(log: CountedLog, clock: Clock, { name, settings }: ConsumerGroup) {
     this.log = log;
@@ -39,9 +39,9 @@ export class Backlog {
     this.filter = settings.filter;
     const copies = { namespaces: parkedNamespaces(name) };
     this.tallies = {
-      unsettled: new Tally(log, groupFilter(settings.filter)),
-      replays: new Tally(log, copies),
-      parked: new Tally(log, copies),
+      unsettled: new EventTally(log, groupFilter(settings.filter)),
+      replays: new EventTally(log, copies),
+      parked: new EventTally(log, copies),
     };
   }
 

@@ -88,13 +88,13 @@ export class Consumers {
   }
 
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
-  figuresOf(state: ConsumerGroup): ConsumerGroupStats {
-    return { ...this.runnerFigures(state), ...this.backlogOf(state).known(state) };
+  statsOf(state: ConsumerGroup): ConsumerGroupStats {
+    return { ...this.runnerStats(state), ...this.backlogOf(state).known(state) };
   }
 
-  /** Like {@link figuresOf}, but waits up to `waitMs` for the backlog to be counted. */
+  /** Like {@link statsOf}, but waits up to `waitMs` for the backlog to be counted. */
   async count(state: ConsumerGroup, waitMs: number): Promise<ConsumerGroupStats> {
-    return { ...this.runnerFigures(state), ...(await this.backlogOf(state).count(state, waitMs)) };
+    return { ...this.runnerStats(state), ...(await this.backlogOf(state).count(state, waitMs)) };
   }
 
   /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
@@ -129,10 +129,10 @@ export class Consumers {
 
   private get log(): CountedLog {
     const { group, index, budget } = this.options;
-    return { group, index, turns: budget.turns, countingReads: budget.countingReads };
+    return { group, index, slices: budget.turns, countingReads: budget.countingReads };
   }
 
-  private runnerFigures(state: ConsumerGroup): RunnerStats {
+  private runnerStats(state: ConsumerGroup): RunnerStats {
     const running = this.running.get(state.name);
     if (running !== undefined) return running.runner.figures;
     return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
@@ -201,7 +201,7 @@ export class Consumers {
       requireStableCursors(this.stateOf(name), settings);
       await store();
     } finally {
-      this.notice();
+      this.onTurn();
       const state = this.options.group.state.machine.groups.get(name);
       if (running !== undefined && state !== undefined) {
         running.settings = state.settings;
@@ -344,7 +344,7 @@ export class Consumers {
    * Stops the runners that are affected by a leadership change or by an incompatible change to their consumer group,
    * and updates the remaining runners. Called frequently.
    */
-  notice(): void {
+  onTurn(): void {
     const { group } = this.options;
     if (this.counts.size > 0 && group.role !== 'leader') this.counts.clear();
     if (this.running.size === 0) return;

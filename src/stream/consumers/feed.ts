@@ -9,7 +9,7 @@ import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
 import { groupFilter, selectedAs } from './selected.js';
 
-export interface FeedOptions {
+export interface GroupFeedOptions {
   /**
    * Returns how many bytes of events to keep from a read. Called after the read, since other consumer groups may have
    * used memory meanwhile.
@@ -21,7 +21,7 @@ export interface FeedOptions {
 }
 
 /** Reads a consumer group's unsettled events once, in stream order. */
-export class Feed {
+export class GroupFeed {
   /** Every event up to this counter has been read or skipped. */
   through: number;
   private readonly log: ScannedLog;
@@ -34,7 +34,7 @@ export class Feed {
     this.log = log;
     this.settled = settled;
     this.filter = groupFilter(settings.filter);
-    this.matching = new Search(log.index, this.filter, { turns: log.turns });
+    this.matching = new Search(log.index, this.filter, { turns: log.slices });
     this.through = position;
   }
 
@@ -55,7 +55,7 @@ export class Feed {
   /**
    * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
    */
-  async read(terms: FeedOptions): Promise<OpenEvent[]> {
+  async read(terms: GroupFeedOptions): Promise<OpenEvent[]> {
     const { group } = this.log;
     const { firstCounter, index } = firstOf(group);
     try {
@@ -69,7 +69,7 @@ export class Feed {
     }
   }
 
-  private async readFrom(from: LogIndex, terms: FeedOptions): Promise<OpenEvent[]> {
+  private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
     const { appliedIndex, machine } = this.log.group.state;
     const end = machine.nextCounter - 1;
     const found = await this.matching.next(from, appliedIndex);
@@ -87,7 +87,7 @@ export class Feed {
         events.push(open);
       }
     };
-    await runSliced(this.log.turns, selectedAs(keep, found, this.filter, this.through));
+    await runSliced(this.log.slices, selectedAs(keep, found, this.filter, this.through));
     if (firstLeft === undefined) {
       this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
       this.through = found.through === appliedIndex ? end : Math.max(this.through, lastCounterOf(found));

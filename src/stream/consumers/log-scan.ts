@@ -11,7 +11,7 @@ import { selected } from './selected.js';
 export interface ScannedLog {
   readonly group: StreamGroup;
   readonly index: EventIndex;
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
 }
 
 export interface ScanStep {
@@ -22,11 +22,11 @@ export interface ScanStep {
 
 /** Yields the retained events in a range of counters that match a filter, one read at a time. */
 export async function* scanLog(
-  { group, index, turns }: ScannedLog,
+  { group, index, slices }: ScannedLog,
   filter: GroupFilter,
   [first, last]: CounterRange,
 ): AsyncGenerator<ScanStep, void, undefined> {
-  const matching = new Search(index, filter, { turns, afterCounter: first - 1 });
+  const matching = new Search(index, filter, { turns: slices, afterCounter: first - 1 });
   const { appliedIndex } = group.state;
   const end = logIndex(Math.min((await group.indexOfCounter(counter(last))) ?? appliedIndex, appliedIndex));
   let next: LogIndex | undefined;
@@ -45,7 +45,7 @@ export async function* scanLog(
       if (!isOvertaken(error, group, begin.firstCounter)) throw error;
       continue;
     }
-    const events = await runSliced(turns, selected(found, filter, from - 1));
+    const events = await runSliced(slices, selected(found, filter, from - 1));
     through = found.through >= end ? last : Math.max(through, lastCounterOf(found));
     yield { events: events.filter(({ id }) => id.counter <= last), through };
     next = logIndex(found.through + 1);

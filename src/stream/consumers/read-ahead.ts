@@ -4,7 +4,7 @@ import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { DeferredKeys } from './deferred-keys.js';
 import type { Dispatcher } from './dispatcher.js';
-import { Feed } from './feed.js';
+import { GroupFeed } from './feed.js';
 import type { Demand, GroupShare } from './group-memory.js';
 import type { Lanes } from './lanes.js';
 import type { ScannedLog } from './log-scan.js';
@@ -40,7 +40,7 @@ const RELOADS_AT_ONCE = 64;
 /** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
 export class ReadAhead {
   private readonly options: ReadAheadOptions;
-  private readonly feed: Feed;
+  private readonly feed: GroupFeed;
   private readonly replays: Replays;
   private readonly deferred: DeferredKeys;
   /** The next event's range (see `OpenEvent.first`) starts after this counter. */
@@ -56,7 +56,7 @@ export class ReadAhead {
   constructor(options: ReadAheadOptions) {
     const { log, group, lanes } = options;
     this.options = options;
-    this.feed = new Feed(log, group);
+    this.feed = new GroupFeed(log, group);
     this.replays = new Replays(log, group.name);
     this.deferred = new DeferredKeys(log, lanes, group);
     this.covered = group.position;
@@ -92,7 +92,7 @@ export class ReadAhead {
       if (wantsEvents && this.hasRoom) {
         this.endStarving();
         await this.read();
-        if (log.turns.isDue) await log.turns.next();
+        if (log.slices.isDue) await log.slices.next();
       } else if (!wantsEvents || !this.makeRoom())
         await new Promise<void>((resolve) => {
           this.resume = resolve;

@@ -92,7 +92,7 @@ export async function scanToCount(
 ): Promise<void> {
   const steps = scanLog(log, filter, range);
   const read = async (): Promise<boolean> => {
-    if (log.turns.isDue) await log.turns.next();
+    if (log.slices.isDue) await log.slices.next();
     const step = await steps.next();
     return step.done !== true && onStep(step.value) && step.value.through < range[1];
   };
@@ -117,7 +117,7 @@ const BUCKETS_MAX = 1024;
  * Counts the matching events of a changing set. It keeps a subtotal for each range that it has read, and rereads only
  * the ranges that changed.
  */
-export class Tally {
+export class EventTally {
   private readonly log: CountedLog;
   private readonly filter: GroupFilter;
   private set = new EventSet([], 0);

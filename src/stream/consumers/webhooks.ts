@@ -31,7 +31,7 @@ export class Webhooks {
    * Starts the webhooks that should be running on this node. Called frequently. A webhook stops when its consumer group
    * stops or changes.
    */
-  notice(): void {
+  onTurn(): void {
     const { group, webhooks } = this.options;
     if (webhooks === undefined || group.role !== 'leader' || this.isStopped) return;
     for (const state of group.state.machine.groups.webhooks())
@@ -78,7 +78,7 @@ export class Webhooks {
     }
     this.options.clock.after(LIMITS.webhookRetryMs, () => {
       this.running.delete(name);
-      this.notice();
+      this.onTurn();
     });
   }
 }

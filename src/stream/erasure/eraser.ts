@@ -29,7 +29,7 @@ export interface EraserOptions {
   readonly group: StreamGroup;
   readonly index: EventIndex;
   readonly events: EventLookup;
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
   readonly scheduler: Pick<Scheduler, 'cancelling'>;
   readonly consumers: Pick<Consumers, 'flushed'>;
   readonly observer: ErasureObserver | undefined;

@@ -57,7 +57,7 @@ export class Purger {
   }
 
   /** Schedules a purge if an erasure was applied, or a repair has fetched purged records. Called frequently. */
-  notice(): void {
+  onTurn(): void {
     const { group, stored, clock } = this.options;
     const { purge } = stored;
     if (purge === undefined || this.isStopped) return;
@@ -93,7 +93,7 @@ export class Purger {
       this.problem = error.message;
     }
     this.isBusy = false;
-    this.notice();
+    this.onTurn();
   }
 
   /** The events stay hidden until the last step, so a crash or a failure at any point exposes nothing. */

@@ -43,9 +43,9 @@ export class ErasureSelection {
     const last: LastBatch = {};
     const page: Event[] = [];
     for (const sought of Float64Array.from(new Set(ids.map((id) => id.counter))).sort()) {
-      if (log.turns.isDue) await log.turns.next();
+      if (log.slices.isDue) await log.slices.next();
       if (sought > this.end) break;
-      const event = await retryIfOvertaken(log.group, () => this.lookup.get(counter(sought), log.turns, last));
+      const event = await retryIfOvertaken(log.group, () => this.lookup.get(counter(sought), log.slices, last));
       if (event === undefined || !this.matcher.selects(event) || this.matcher.isCopyOfSelected(event)) continue;
       // The data is not needed, and would keep the event's record in memory.
       if (page.push({ ...event, data: NO_DATA }) === EVENTS_PER_PAGE) yield page.splice(0);

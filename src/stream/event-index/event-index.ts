@@ -130,7 +130,7 @@ export class EventIndex implements BudgetUser {
   }
 
   /** Call after records were applied or removed. */
-  notice(): void {
+  onTurn(): void {
     const { seen, log } = this;
     this.debtBytes += log.state.appliedBytes - seen.appliedBytes;
     seen.appliedBytes = log.state.appliedBytes;

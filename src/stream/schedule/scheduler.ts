@@ -52,7 +52,7 @@ export class Scheduler {
   }
 
   /** Call after records were applied or the role changed. */
-  notice(): void {
+  onTurn(): void {
     const { nextDueMs } = this;
     if (this.isReleasing || nextDueMs >= this.plannedMs) return;
     this.plannedMs = nextDueMs;
@@ -70,8 +70,8 @@ export class Scheduler {
     this.deadline.cancel();
   }
 
-  list(selection: PendingSelection, turns: TimeSlices): Promise<PendingPage> {
-    return new PendingEvents(this.source, turns).read(selection);
+  list(selection: PendingSelection, slices: TimeSlices): Promise<PendingPage> {
+    return new PendingEvents(this.source, slices).read(selection);
   }
 
   /** Resolves with true once the cancellation is committed, and with false if the event is not pending. */
@@ -98,11 +98,11 @@ export class Scheduler {
   }
 
   /** Returns what has become of a scheduled event that is still retained. */
-  async stateOf(event: Event, turns: TimeSlices): Promise<ScheduledState> {
+  async stateOf(event: Event, slices: TimeSlices): Promise<ScheduledState> {
     const { deliverAt = 0, timestampMs } = event;
     if (deliverAt <= timestampMs) return 'due';
-    if (await new PendingEvents(this.source, turns).has(keyOf(event))) return 'pending';
-    return (await hasDueCopy({ group: this.source.group, index: this.source.index, turns }, event))
+    if (await new PendingEvents(this.source, slices).has(keyOf(event))) return 'pending';
+    return (await hasDueCopy({ group: this.source.group, index: this.source.index, slices }, event))
       ? 'due'
       : 'cancelled';
   }
@@ -165,7 +165,7 @@ export class Scheduler {
     }
     this.isReleasing = false;
     this.plannedMs = NEVER_MS;
-    this.notice();
+    this.onTurn();
   }
 
   private async releasePage(dueByMs: number): Promise<void> {

@@ -41,7 +41,7 @@ test('the backlog of a group without consumers counts only matching events, afte
   const before = await group.figures();
   assert.deepEqual([before.backlog, before.lag], [0, 1000]);
   await group.append(jobs(10, '/mails'));
-  const known = group.stream.consumers.figuresOf(group.state);
+  const known = group.stream.consumers.statsOf(group.state);
   assert.deepEqual([known.backlogComplete, known.backlogCountedThrough], [false, 1000]);
   await group.retain(7);
   await group.retain(4);
