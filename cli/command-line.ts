@@ -114,10 +114,10 @@ function prepared(command: Command): Command {
     .version(VERSION, '-V, --version', "print Flotilla's version")
     .helpOption('-h, --help', 'show this help')
     .configureOutput({
-      outputError: (text, write) => {
-        const isUnknown = text.startsWith('error: unknown option');
+      outputError: (message, write) => {
+        const isUnknown = message.startsWith('error: unknown option');
         // The value of a misspelled option may be a password.
-        const shown = isUnknown ? text.replace(/=.*'/s, `=${MASK}'`) : text;
+        const shown = isUnknown ? message.replace(/=.*'/s, `=${MASK}'`) : message;
         const hint = isUnknown ? ` (${fullName(command)} --help lists them)` : '';
         write(`${oneLine(maskSecrets(shown.trim()))}${hint}\n`);
       },

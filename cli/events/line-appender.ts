@@ -1,4 +1,4 @@
-import { FlotillaError } from '../../src/base/index.js';
+import { FlotillaError, rejectedEventOf } from '../../src/base/index.js';
 import type { EventInput } from '../../src/client/index.js';
 import type { ParsedLine } from './lines.js';
 
@@ -56,12 +56,11 @@ export class LineAppender<Answer> {
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.uncertain) throw error;
       this.inFlight = [];
-      const position = Number(POSITION.exec(error.message)?.[1]);
-      const refused = lines[position];
-      if (refused === undefined) throw error;
-      await this.send(lines.slice(0, position));
-      const message = error.message.replace(POSITION, `line ${refused.lineNumber}`).replace(ALL_OR_NOTHING, '');
-      throw new FlotillaError(error.code, message, { cause: error });
+      const rejected = rejectedEventOf(error);
+      const line = rejected && lines[rejected.position];
+      if (rejected === undefined || line === undefined) throw error;
+      await this.send(lines.slice(0, rejected.position));
+      throw new FlotillaError(error.code, `line ${line.lineNumber}${rejected.problem}`, { cause: error });
     }
     this.inFlight = [];
     this.appended += lines.length;
@@ -80,9 +79,3 @@ export class LineAppender<Answer> {
     );
   }
 }
-
-/** Matches the event position in a rejection message. */
-const POSITION = /^events\[(\d+)\]/;
-
-/** Text to remove from rejection messages, because the lines before the rejected one are still appended. */
-const ALL_OR_NOTHING = /; nothing was appended$/;

@@ -1,4 +1,5 @@
-import { ERROR_REASONS, type ErrorReason, FlotillaError, isErrorCode, isErrorReason } from './errors.js';
+import { FlotillaError, isErrorCode, isErrorReason } from './errors.js';
+import { legacyReason } from './released-wording.js';
 
 /**
  * An error as plain data, which every transport carries in full. Nodes relay it unchanged, so its property names are
@@ -26,25 +27,9 @@ export function errorFromRecord(record: ErrorRecord, cause?: unknown): FlotillaE
   const { reason = '' } = record;
   return new FlotillaError(isErrorCode(record.code) ? record.code : 'OUTCOME_UNKNOWN', record.message, {
     cause,
-    reason: isErrorReason(reason) ? reason : legacyReason(record),
+    reason: isErrorReason(reason) ? reason : legacyReason(record.code, record.message),
     leader: record.leader || undefined,
     retryAfterMs: record.retryAfterMs || undefined,
     hadNoEffect: record.hadNoEffect === true,
   });
-}
-
-/**
- * The message wording that identifies each reason. Releases before 0.3.0 neither send nor relay a reason, and their
- * clients look for these words, so messages must keep them. A new reason needs no entry here.
- */
-const LEGACY_WORDING: readonly (readonly [ErrorReason, RegExp])[] = [
-  ['MALFORMED_MESSAGE', /^the message is not well-formed protobuf: /],
-  ['INVALID_TOKEN', /^authorization:/],
-  ['INCARNATION_MISMATCH', /^(\w+\.)?incarnation: the stream/],
-  ['APPEND_OVERLOAD', / its append_bytes limit /],
-  ['CONNECTION_LIMIT', / its grpc_connections limit /],
-];
-
-function legacyReason({ code, message }: ErrorRecord): ErrorReason | undefined {
-  return LEGACY_WORDING.find(([reason, words]) => ERROR_REASONS[reason].code === code && words.test(message))?.[0];
 }

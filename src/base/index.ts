@@ -27,6 +27,7 @@ export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js'
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
+export * from './released-wording.js';
 export * from './secret-file.js';
 export * from './secrets.js';
 export * from './version-error.js';

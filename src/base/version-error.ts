@@ -4,8 +4,11 @@ import { FlotillaError } from './errors.js';
 export const UNKNOWN_VERSION = 0;
 
 /** Returns the error for a feature whose cluster version is not known to be active. */
-export function versionError(feature: string, needed: number, active: number): FlotillaError {
-  const requirement = `${feature} requires cluster version ${needed}`;
+export function versionError(
+  { name, version }: { readonly name: string; readonly version: number },
+  active: number,
+): FlotillaError {
+  const requirement = `${name} requires cluster version ${version}`;
   return active === UNKNOWN_VERSION
     ? new FlotillaError('NOT_READY', `${requirement}, which this node has not seen activated yet; try again`)
     : new FlotillaError(

@@ -8,7 +8,7 @@ import {
   orSingle,
   type TermChecks,
 } from '../event/index.js';
-import { ERASURE_LIMIT } from '../operations/index.js';
+import { FEATURES } from '../operations/index.js';
 import { compileErasureSelector, ERASURE_CHECKS, proto } from '../wire/index.js';
 import { whenActive } from './connection/active-version.js';
 import { callWithRetry } from './connection/call-with-retry.js';
@@ -164,7 +164,7 @@ export async function erase(
   ERASURE_CHECKS.maxEvents(maxEvents, 'maxEvents');
   const limit = maxEvents === undefined ? undefined : ({ $case: 'maxEvents', value: maxEvents } as const);
   // Asking one node for its own version is not enough: a load balancer could send the erasure to an older one.
-  const activation = limit && whenActive(context, ERASURE_LIMIT);
+  const activation = limit && whenActive(context, FEATURES.erasureLimit);
   if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
   const request = {
     stream: context.stream,

@@ -29,6 +29,7 @@ import {
   type RestoredStream,
   type User,
 } from '../machine/cluster/index.js';
+import { type Feature, versionHas } from '../operations/index.js';
 import type { Clock, RaftGroup } from '../raft-group/index.js';
 
 /** The Raft group that holds the cluster state. Every member has a replica. */
@@ -95,25 +96,25 @@ export class Cluster {
     this.versionFromPeers = Math.max(this.versionFromPeers, version);
   }
 
-  /** Whether this node knows that a cluster version is active. Once true, it stays true. */
-  isActive(version: number): boolean {
-    return this.activeVersion >= version;
+  /** Whether this node knows that a feature is active. Once true, it stays true. */
+  has(feature: Feature): boolean {
+    return versionHas(this.activeVersion, feature);
   }
 
   /**
-   * Rejects with UPGRADE_NEEDED unless a cluster version is active. It waits briefly first, because a cluster that has
+   * Rejects with UPGRADE_NEEDED unless a feature is active. It waits briefly first, because a cluster that has
    * just formed, or whose last member was just upgraded, takes a moment to activate the version.
    */
-  async requireVersion(version: number, feature: string): Promise<void> {
-    if (this.isActive(version)) return;
+  async requireFeature(feature: Feature): Promise<void> {
+    if (this.has(feature)) return;
     await this.group.confirmReadIndex();
     const late = new AbortController();
     const timer = this.clock.after(ACTIVATION_WAIT_MS, () => late.abort());
     try {
-      await this.until(() => this.isActive(version), late.signal);
+      await this.until(() => this.has(feature), late.signal);
     } catch (error) {
       if (!late.signal.aborted) throw error;
-      if (!this.isActive(version)) throw versionError(feature, version, this.activeVersion);
+      if (!this.has(feature)) throw versionError(feature, this.activeVersion);
     } finally {
       timer.cancel();
     }

@@ -2,6 +2,7 @@ import { invalidArgument, LIMITS } from '../base/index.js';
 import type { EventId } from './event.js';
 import { compileNamespaces, narrowed } from './namespace-filter.js';
 import { compileQuery, isEmptyItem, needsVersion5, type Query, type QueryTerms } from './query.js';
+import { TermNames } from './term-names.js';
 
 /** Selects events whose presence makes an append fail. */
 export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCase'> {
@@ -40,13 +41,21 @@ export interface LastEvent {
   readonly position: number;
 }
 
+class RequestNames extends TermNames {
+  override item(at: number): TermNames {
+    return new TermNames(`conditions[${at}]`);
+  }
+}
+
+const REQUEST_NAMES: TermNames = new RequestNames('conditions');
+
 /** Throws INVALID_ARGUMENT, which names the field, such as `conditions[0].globs`. */
-export function compileConditions(conditions: readonly ConditionTerms[]): AppendCondition[] {
+export function compileConditions(conditions: readonly ConditionTerms[], names = REQUEST_NAMES): AppendCondition[] {
   if (conditions.length > LIMITS.appendConditions)
     throw invalidArgument(
-      `conditions: ${conditions.length} conditions exceed the limit of ${LIMITS.appendConditions} per append`,
+      `${names.field}: ${conditions.length} conditions exceed the limit of ${LIMITS.appendConditions} per append`,
     );
-  return conditions.map((terms, at) => compileCondition(terms, `conditions[${at}]`));
+  return conditions.map((terms, at) => compileCondition(terms, names.item(at)));
 }
 
 /** Whether a node would ignore or reject part of a condition before cluster version 5. */
@@ -54,27 +63,31 @@ export function conditionNeedsVersion5(terms: ConditionTerms): boolean {
   return terms.globs.length === 0 || needsVersion5(terms) || Boolean(terms.within?.length);
 }
 
-function compileCondition(terms: ConditionTerms, field: string): AppendCondition {
+function compileCondition(terms: ConditionTerms, names: TermNames): AppendCondition {
   const { globs, subtrees = [], exclude = [], types = [], anyOf = [], within = [], after } = terms;
   const length = globs.length + subtrees.length;
   if (length > LIMITS.conditionGlobs)
-    throw invalidArgument(`${field}.globs: ${length} patterns; specify 1 to ${LIMITS.conditionGlobs}`);
+    throw invalidArgument(`${names.list('globs')}: ${length} patterns; specify 1 to ${LIMITS.conditionGlobs}`);
   if (anyOf.length === 0 && isEmptyItem(terms))
-    throw invalidArgument(`${field}.globs: 0 patterns; specify 1 to ${LIMITS.conditionGlobs}, or types, tags or anyOf`);
+    throw invalidArgument(
+      `${names.list('globs')}: 0 patterns; specify 1 to ${LIMITS.conditionGlobs}, or types, tags or anyOf`,
+    );
   const others = exclude.length + types.length;
   if (others > LIMITS.filterTerms)
-    throw invalidArgument(`${field}: ${others} exclusions and types exceed the limit of ${LIMITS.filterTerms}`);
-  if (types.includes('')) throw invalidArgument(`${field}.types: must not contain an empty type`);
+    throw invalidArgument(`${names.field}: ${others} exclusions and types exceed the limit of ${LIMITS.filterTerms}`);
+  if (types.includes('')) throw invalidArgument(`${names.list('types')}: must not contain an empty type`);
   if (within.length > LIMITS.queryGlobs)
-    throw invalidArgument(`${field}.within: ${within.length} globs exceed the limit of ${LIMITS.queryGlobs}`);
-  const { namespaces, items } = compileQuery(terms, `${field}.`);
+    throw invalidArgument(`${names.list('within')}: ${within.length} globs exceed the limit of ${LIMITS.queryGlobs}`);
+  const { namespaces, items } = compileQuery(terms, names);
   let steps = Number(globs.length === 0) + stepsOf(exclude) * Math.max(1, anyOf.length) + stepsOf(within);
   for (const item of [terms, ...anyOf]) steps += stepsOf(item.globs) + stepsOf(item.subtrees);
   for (const { templates } of anyOf) steps += (templates?.length ?? 0) / 32;
   return {
     terms,
     namespaces:
-      within.length === 0 ? namespaces : narrowed(namespaces, compileNamespaces({ globs: within }, `${field}.within.`)),
+      within.length === 0
+        ? namespaces
+        : narrowed(namespaces, compileNamespaces({ globs: within }, new TermNames(names.list('within')))),
     items,
     steps,
     afterCounter: after?.counter ?? 0,

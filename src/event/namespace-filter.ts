@@ -2,6 +2,7 @@ import { invalidArgument, LIMITS } from '../base/index.js';
 import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
 import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
 import { compileTemplates } from './templates.js';
+import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
 import { excerpt } from './text.js';
 
 /**
@@ -32,13 +33,13 @@ export function selectsNamespaces({ globs, subtrees, templates }: NamespaceSelec
   return Boolean(globs?.length || subtrees?.length || templates?.length);
 }
 
-/** Throws INVALID_ARGUMENT, which names the invalid pattern, such as `globs[1]`, prefixed with `path`. */
-export function compileNamespaces(terms: NamespaceTerms, path = ''): NamespaceFilter {
+/** Throws INVALID_ARGUMENT, which names the invalid pattern, such as `globs[1]`. */
+export function compileNamespaces(terms: NamespaceTerms, termNames = TOP_LEVEL_NAMES): NamespaceFilter {
   const { exclude = [], ignoreCase = false } = terms;
-  const wanted = compileSelectors(terms, path);
+  const wanted = compileSelectors(terms, termNames);
   if (exclude.length === 0) return wanted;
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
-  const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
+  const unwanted = exclude.map((glob, at) => compile(glob, termNames.entry('exclude', at)));
   return {
     prefixes: wanted.prefixes,
     names: wanted.names,
@@ -46,23 +47,23 @@ export function compileNamespaces(terms: NamespaceTerms, path = ''): NamespaceFi
   };
 }
 
-function compileSelectors(terms: NamespaceTerms, path: string): NamespaceFilter {
+function compileSelectors(terms: NamespaceTerms, termNames: TermNames): NamespaceFilter {
   const { globs = [], subtrees = [], templates = [], ignoreCase = false } = terms;
-  if (subtrees.length + templates.length === 0) return compileGlobs(globs, ignoreCase, path);
+  if (subtrees.length + templates.length === 0) return compileGlobs(globs, ignoreCase, termNames);
   if (ignoreCase) throw invalidArgument('ignoreCase: cannot be combined with subtrees or templates; use globs');
-  const filters = subtrees.map((root, at) => compileSubtree(root, `${path}subtrees[${at}]`));
-  if (globs.length > 0) filters.push(compileGlobs(globs, false, path));
-  if (templates.length > 0) filters.push(compileTemplates(templates, `${path}templates`));
+  const filters = subtrees.map((root, at) => compileSubtree(root, termNames.entry('subtrees', at)));
+  if (globs.length > 0) filters.push(compileGlobs(globs, false, termNames));
+  if (templates.length > 0) filters.push(compileTemplates(templates, termNames));
   return unionOf(filters);
 }
 
-function compileGlobs(globs: readonly string[], ignoreCase: boolean, path: string): NamespaceFilter {
+function compileGlobs(globs: readonly string[], ignoreCase: boolean, termNames: TermNames): NamespaceFilter {
   // A fast path for exact names, since most conditions use only those and each append compiles one.
   if (globs.length > 0 && !ignoreCase && globs.every(isPlainName)) return filterOfNames(globs);
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
-  const wanted = [compile(only, others.length === 0 && path === '' ? 'glob' : `${path}globs[0]`)];
-  for (const [at, glob] of others.entries()) wanted.push(compile(glob, `${path}globs[${at + 1}]`));
+  const wanted = [compile(only, others.length === 0 && termNames.field === '' ? 'glob' : termNames.entry('globs', 0))];
+  for (const [at, glob] of others.entries()) wanted.push(compile(glob, termNames.entry('globs', at + 1)));
   const prefixes = wanted.map(({ literalPrefix }) => literalPrefix);
   return {
     prefixes: shortestOf(wanted.map(({ literalPrefix, names }) => (names ? literalPrefix + NAME_END : literalPrefix))),

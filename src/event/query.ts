@@ -10,6 +10,7 @@ import {
   unionOf,
 } from './namespace-filter.js';
 import { canonicalTags, checkTags, NO_TAGS } from './tags.js';
+import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
 import { utf8Length } from './text.js';
 
 /** An event matches if it is in one of the namespaces, has one of the types and has all of the tags. */
@@ -47,12 +48,12 @@ export type QueriedFields = Pick<Event, 'namespace'> & Partial<Pick<Event, 'type
 /** The namespaces of an item that adds no restriction to those of its query. */
 export const ANY_NAMESPACE: NamespaceFilter = { prefixes: [''], matches: () => true };
 
-/** Throws INVALID_ARGUMENT, which names the invalid term, such as `anyOf[1].tags[0]`, prefixed with `path`. */
-export function compileQuery(terms: QueryTerms, path = ''): Query {
+/** Throws INVALID_ARGUMENT, which names the invalid term, such as `anyOf[1].tags[0]`. */
+export function compileQuery(terms: QueryTerms, names = TOP_LEVEL_NAMES): Query {
   const { types = [], tags = NO_TAGS, anyOf = [], exclude, ignoreCase } = terms;
-  if (needsVersion5(terms)) checkQuery(terms, path);
+  if (needsVersion5(terms)) checkQuery(terms, names);
   if (anyOf.length === 0) {
-    const namespaces = compileNamespaces(terms, path);
+    const namespaces = compileNamespaces(terms, names);
     if (types.length + tags.length === 0) return { namespaces };
     return { namespaces, items: [{ namespaces: ANY_NAMESPACE, types, tags: canonicalTags(tags) }] };
   }
@@ -61,10 +62,10 @@ export function compileQuery(terms: QueryTerms, path = ''): Query {
   const selected = anyOf.map((item, at) =>
     hasOwn && !selectsNamespaces(item)
       ? ANY_NAMESPACE
-      : compileNamespaces({ ...item, exclude: hasOwn ? [] : exclude, ignoreCase }, `${path}anyOf[${at}].`),
+      : compileNamespaces({ ...item, exclude: hasOwn ? [] : exclude, ignoreCase }, names.item(at)),
   );
   const union = selected.includes(ANY_NAMESPACE) ? ANY_NAMESPACE : unionOf(selected);
-  const namespaces = hasOwn ? narrowed(compileNamespaces(terms, path), union) : union;
+  const namespaces = hasOwn ? narrowed(compileNamespaces(terms, names), union) : union;
   if (![terms, ...anyOf].some((item) => item.types?.length || item.tags?.length)) return { namespaces };
   return {
     namespaces,
@@ -107,12 +108,12 @@ export function isEmptyItem(item: QueryItem): boolean {
 }
 
 /** Checks the limits before anything is compiled, because they limit the cost of compiling and matching. */
-function checkQuery(terms: QueryTerms, path: string): void {
+function checkQuery(terms: QueryTerms, names: TermNames): void {
   const { anyOf = [] } = terms;
-  const field = path === '' ? 'filter' : path.slice(0, -1);
-  checkLimit(`${path}anyOf`, anyOf.length, LIMITS.queryItems, 'items');
-  checkTags(terms.tags ?? NO_TAGS, `${path}tags`);
-  for (const [at, item] of anyOf.entries()) checkItem(item, `${path}anyOf[${at}]`);
+  const field = names.field || 'filter';
+  checkLimit(names.list('anyOf'), anyOf.length, LIMITS.queryItems, 'items');
+  checkTags(terms.tags ?? NO_TAGS, names.list('tags'), names);
+  for (const [at, item] of anyOf.entries()) checkItem(item, names.item(at));
   let [patternCount, patternBytes, templateCount, otherBytes] = [0, 0, 0, 0];
   for (const { globs, subtrees, templates, types, tags } of [terms, ...anyOf]) {
     patternCount += (globs?.length ?? 0) + (subtrees?.length ?? 0);
@@ -126,17 +127,17 @@ function checkQuery(terms: QueryTerms, path: string): void {
   checkLimit(field, patternBytes + otherBytes, LIMITS.queryBytes, 'bytes');
 }
 
-function checkItem(item: QueryItem, field: string): void {
+function checkItem(item: QueryItem, names: TermNames): void {
   const { types = [], tags = NO_TAGS } = item;
   if (isEmptyItem(item))
-    throw invalidArgument(`${field}: an item needs a glob, types or tags; it would match everything`);
-  checkLimit(`${field}.types`, types.length, LIMITS.filterTerms, 'types');
+    throw invalidArgument(`${names.field}: an item needs a glob, types or tags; it would match everything`);
+  checkLimit(names.list('types'), types.length, LIMITS.filterTerms, 'types');
   for (const [at, type] of types.entries()) {
-    if (type === '') throw invalidArgument(`${field}.types[${at}]: a type must not be empty`);
+    if (type === '') throw invalidArgument(`${names.entry('types', at)}: a type must not be empty`);
     if (utf8Length(type) === undefined)
-      throw invalidArgument(`${field}.types[${at}]: contains a lone surrogate, which is not Unicode text`);
+      throw invalidArgument(`${names.entry('types', at)}: contains a lone surrogate, which is not Unicode text`);
   }
-  checkTags(tags, `${field}.tags`);
+  checkTags(tags, names.list('tags'), names);
 }
 
 function checkLimit(field: string, count: number, limit: number, unit: string): void {

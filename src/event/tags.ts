@@ -1,6 +1,7 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { BATCH_HEADER_BYTES, readBatch } from './batch-header.js';
 import { BODY_HEADERS } from './body-header.js';
+import type { TermNames } from './term-names.js';
 import { excerpt, utf8Length } from './text.js';
 
 export const NO_TAGS: readonly string[] = Object.freeze([]);
@@ -15,12 +16,12 @@ export function tagProblem(tag: string): string | undefined {
 }
 
 /** Throws INVALID_ARGUMENT, which names `field`, such as `events[3].tags`. A repeated tag counts once. */
-export function checkTags(tags: readonly string[], field: string): void {
+export function checkTags(tags: readonly string[], field: string, names?: TermNames): void {
   const count = tags.length > LIMITS.tags ? new Set(tags).size : tags.length;
   if (count > LIMITS.tags) throw invalidArgument(`${field}: ${count} tags exceed the limit of ${LIMITS.tags}`);
   for (const [at, tag] of tags.entries()) {
     const problem = tagProblem(tag);
-    if (problem !== undefined) throw invalidArgument(`${field}[${at}]: ${problem}`);
+    if (problem !== undefined) throw invalidArgument(`${names?.entry('tags', at) ?? `${field}[${at}]`}: ${problem}`);
   }
 }
 

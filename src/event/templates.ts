@@ -1,6 +1,7 @@
 import { invalidArgument } from '../base/index.js';
 import { checkGlobText, isLiteralGlob, type NamespaceFilter } from './glob.js';
 import { isSystemNamespace } from './names.js';
+import type { TermNames } from './term-names.js';
 import { excerpt } from './text.js';
 
 const WILDCARD = '*';
@@ -17,12 +18,12 @@ interface TrieNode {
  * Compiles globs in which every component is either literal or a single `*`. They share a trie, so the cost of a match
  * depends on the depth of the namespace instead of the number of templates.
  */
-export function compileTemplates(templates: readonly string[], field: string): NamespaceFilter {
+export function compileTemplates(templates: readonly string[], names: TermNames): NamespaceFilter {
   const ordinary = newNode();
   // As with globs, a wildcard matches a system namespace only if the template starts with the system prefix.
   const system = newNode();
   for (const [at, template] of templates.entries())
-    insert(isSystemNamespace(template) ? system : ordinary, componentsOf(template, `${field}[${at}]`));
+    insert(isSystemNamespace(template) ? system : ordinary, componentsOf(template, names.entry('templates', at)));
   const prefixes = [...new Set(templates.map((template) => template.split(WILDCARD, 1)[0] ?? ''))];
   return {
     prefixes: prefixes.length > PREFIXES_MAX ? [''] : prefixes,

@@ -1,4 +1,5 @@
-import { FlotillaError, VERSION_4, VERSION_5 } from '../base/index.js';
+import { FlotillaError } from '../base/index.js';
+import { FEATURES } from '../operations/index.js';
 
 /** The rules for appending records of one kind. */
 export interface RecordKindTraits {
@@ -32,11 +33,11 @@ const STREAM_KINDS = {
   'log-time': { code: 6, since: 1, isTakenUnderPressure: true },
   group: { code: 13, since: 1, isTakenUnderPressure: true },
   channel: { code: 14, since: 1 },
-  projection: { code: 15, since: VERSION_4, isTakenUnderPressure: true },
-  'aggregate-snapshot': { code: 26, since: VERSION_4 },
-  'attributed-snapshot': { code: 27, since: VERSION_5 },
-  'snapshot-discard': { code: 28, since: VERSION_5, isTakenUnderPressure: true },
-  erasure: { code: 47, since: VERSION_5, time: 'where known', isTakenUnderPressure: true },
+  projection: { code: 15, since: FEATURES.projections.version, isTakenUnderPressure: true },
+  'aggregate-snapshot': { code: 26, since: FEATURES.snapshots.version },
+  'attributed-snapshot': { code: 27, since: FEATURES.snapshotAccounts.version },
+  'snapshot-discard': { code: 28, since: FEATURES.snapshotDiscarding.version, isTakenUnderPressure: true },
+  erasure: { code: 47, since: FEATURES.erasure.version, time: 'where known', isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** The kinds of the cluster state machine. */
@@ -56,7 +57,7 @@ const CLUSTER_KINDS = {
   'api-key-revoked': { code: 22, since: 1, isTakenUnderPressure: true },
   'stream-restored': { code: 23, since: 1, isTakenUnderPressure: true },
   'api-key-secret': { code: 24, since: 1, isTakenUnderPressure: true },
-  'member-key': { code: 25, since: VERSION_4, isTakenUnderPressure: true },
+  'member-key': { code: 25, since: FEATURES.memberKeys.version, isTakenUnderPressure: true },
   user: { code: 30, since: 1 },
   'user-password': { code: 31, since: 1, isTakenUnderPressure: true },
   'user-deleted': { code: 32, since: 1, isTakenUnderPressure: true },

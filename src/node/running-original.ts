@@ -1,4 +1,5 @@
-import { type Member, VERSION_6 } from '../base/index.js';
+import type { Member } from '../base/index.js';
+import { FEATURES, versionHas } from '../operations/index.js';
 import { copyError, MigratedKeys, probe } from '../peer/index.js';
 import { NodeKey, SUPPORTED_VERSIONS } from '../wire/index.js';
 import type { NodeParts } from './node-parts.js';
@@ -18,7 +19,7 @@ export async function requireNoRunningOriginal(
   if (cluster === undefined || cluster.clusterId !== clusterId || directory.isAlone) return;
   const { secret, ...original } = cluster.self;
   // A node may be unable to reach its own address, and would wait at every start. Peers with version 6 check for it.
-  if (original.address === self.address && directory.requiredVersion >= VERSION_6) return;
+  if (original.address === self.address && versionHas(directory.requiredVersion, FEATURES.copyDetection)) return;
   const key = NodeKey.fromSecret(secret);
   const answer = await probe(
     original.address,

@@ -1,24 +1,21 @@
 import { FIRST_VERSION, FlotillaError } from '../base/index.js';
-import type { ActiveVersion, Logger } from '../raft-group/index.js';
+import { ActiveVersion } from '../operations/index.js';
+import type { Logger } from '../raft-group/index.js';
 import type { VersionRange } from '../wire/index.js';
 
 /** The protocol versions that a node offers: those that this build supports, from the cluster's active version up. */
-export class SupportedVersions implements ActiveVersion {
+export class SupportedVersions extends ActiveVersion {
   private readonly known: VersionRange;
   private readonly logger: Logger;
-  private active = FIRST_VERSION;
 
   constructor(known: VersionRange, logger: Logger) {
+    super(FIRST_VERSION);
     this.known = known;
     this.logger = logger;
   }
 
-  get current(): number {
-    return this.active;
-  }
-
   get range(): VersionRange {
-    return { lowest: Math.max(this.known.lowest, this.active), highest: this.known.highest };
+    return { lowest: Math.max(this.known.lowest, this.current), highest: this.known.highest };
   }
 
   /**
@@ -33,8 +30,8 @@ export class SupportedVersions implements ActiveVersion {
           'start this node with a newer version of Flotilla',
       );
     }
-    if (active > this.active)
+    if (active > this.current)
       this.logger.info({ version: active }, 'activated a cluster version that all members support');
-    this.active = Math.max(this.active, active);
+    this.raiseTo(active);
   }
 }

@@ -1,5 +1,6 @@
-import { invalidArgument, VERSION_6 } from '../base/index.js';
+import { invalidArgument } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
+import { FEATURES } from '../operations/index.js';
 import { securedMarkerPath } from '../storage/index.js';
 import type { NodeParts } from './node-parts.js';
 
@@ -44,7 +45,7 @@ export class UnsecuredStartGuard {
 
   /** Writes the marker once no older release, which would ignore it, can open the directory. */
   mark(cluster: Cluster): void {
-    if (this.pending !== 'marker' || !cluster.isActive(VERSION_6)) return;
+    if (this.pending !== 'marker' || !cluster.has(FEATURES.securedMarker)) return;
     this.pending = 'nothing';
     const { directory, logging } = this.parts;
     this.settled = directory.disk

@@ -1,7 +1,8 @@
 import { join, resolve } from 'node:path';
-import { CounterSet, invalidArgument, logIndex, VERSION_5 } from '../base/index.js';
+import { CounterSet, invalidArgument, logIndex } from '../base/index.js';
 import { checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
+import { FEATURES } from '../operations/index.js';
 import { guardedFor, replaceFile } from '../storage/disk/index.js';
 import { countBlanks, ErasureMatcher, purgeRecord } from '../stream/index.js';
 import {
@@ -73,7 +74,7 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<numbe
   const checkpoint = purgeCheckpoint(original, erased);
   if (checkpoint !== original)
     await folder.writeManifest({
-      ...guardedFor(folder.requireManifest(), VERSION_5),
+      ...guardedFor(folder.requireManifest(), FEATURES.erasure.version),
       checkpoint: await write(CHECKPOINT, encodeCheckpoint(checkpoint)),
     });
 
@@ -93,7 +94,7 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<numbe
       recordsFileName(before.index + 1, tail.index),
       Buffer.concat(purged.map(({ bytes }) => bytes)),
     );
-    const manifest = guardedFor(folder.requireManifest(), VERSION_5);
+    const manifest = guardedFor(folder.requireManifest(), FEATURES.erasure.version);
     await folder.writeManifest({ ...manifest, files: manifest.files.with(at, { tail, ...stored }) });
     await folder.removeLeftovers();
   }

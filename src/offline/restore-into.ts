@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
-import { invalidArgument, VERSION_5 } from '../base/index.js';
+import { invalidArgument } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
+import { FEATURES } from '../operations/index.js';
 import { checkpointFormatOf, encodeCheckpoint, type LogTail } from '../wire/index.js';
 import { summaryOf } from './backup.js';
 import { type ExportedErasure, erasedInRestore, requireApplicable } from './backup-erasure.js';
@@ -55,7 +56,9 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
       onProgress?.(tail.nextCounter - 1);
     }
   }
-  const format = checkpointFormatOf(Math.max(await backup.requiredVersion(), erased === undefined ? 0 : VERSION_5));
+  const format = checkpointFormatOf(
+    Math.max(await backup.requiredVersion(), erased === undefined ? 0 : FEATURES.erasure.version),
+  );
   const copy = { checkpoint: encodeCheckpoint(checkpoint, format), records };
   const { incarnation } = await client.restoreLog(stream, copy, { replicas });
   return {

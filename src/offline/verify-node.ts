@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, messageOf } from '../base/index.js';
+import { type ActorId, FlotillaError } from '../base/index.js';
 import { missingGroups } from '../cluster/index.js';
 import { needsMigration } from '../migrate/index.js';
 import {
@@ -12,7 +12,7 @@ import {
   readKnownMembers,
   readPlan,
 } from '../storage/directory/index.js';
-import { isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../storage/disk/index.js';
+import { FileError, isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { UncachedIndexReader } from '../storage/index-files/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import {
@@ -136,7 +136,7 @@ async function verifyNodeFiles(
 ): Promise<NodeIdentity | undefined> {
   const note = (file: string, remedy: RepairAction) => (error: unknown) => {
     rethrowEnvironmentFailure(error);
-    damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy });
+    damages.push({ file, what: FileError.problemOf(error, file), remedy });
     return undefined;
   };
   const file = identityPath(path);
@@ -166,7 +166,7 @@ async function verifyJournal(
     if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
     rethrowEnvironmentFailure(error);
     const file = journalPath(groupsPath);
-    damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy: 'replace' });
+    damages.push({ file, what: FileError.problemOf(error, file), remedy: 'replace' });
     return new Map();
   }
 }

@@ -1,4 +1,6 @@
-/** Defines every operation of the API once, as data that the service, the client, the audit log and the tests read. */
+/** Defines every operation and every versioned feature once, as data that the node, the client and the tests read. */
 
-export { type Operation, type Placement, type Requirement, requirementOf } from './operation.js';
-export { ERASURE_LIMIT, IDEMPOTENCY_KEYS, OPERATIONS, operationOfRpc } from './table.js';
+export { ActiveVersion } from './active-version.js';
+export { FEATURES, type Feature, type VersionedAppend, versionHas } from './features.js';
+export { newestFeatureOf, type Operation, type Placement, requirementOf } from './operation.js';
+export { OPERATIONS, operationOfRpc } from './table.js';

@@ -1,4 +1,5 @@
 import type { Action } from '../base/index.js';
+import type { Feature } from './features.js';
 
 /**
  * Where an operation runs. Any node accepts it and forwards it if necessary.
@@ -10,16 +11,6 @@ import type { Action } from '../base/index.js';
  * - `local`: the node that received the call.
  */
 export type Placement = 'stream-leader' | 'cluster-leader' | 'replica' | 'node' | 'local';
-
-/** A feature that older nodes lack, or would silently ignore. */
-export interface Requirement {
-  /** The cluster version that added it. */
-  readonly version: number;
-  /** Its name in the UPGRADE_NEEDED message. */
-  readonly feature: string;
-  /** Whether a request uses the feature. Default: every request does. */
-  readonly usedBy?: (request: never) => boolean;
-}
 
 export interface Operation {
   /** The gRPC method, as `Service/Method`. Absent if only HTTP or other nodes make the call. */
@@ -40,12 +31,24 @@ export interface Operation {
   readonly confirmsLeadership?: true;
   /** After an unknown outcome, a `read` or an `idempotent` call is retried and a `write` is not. */
   readonly effect: 'read' | 'idempotent' | 'write';
-  readonly requires?: readonly Requirement[];
+  /** The versioned features that a request can use. */
+  readonly requires?: readonly Feature[];
   /** Records every call in the audit log. Otherwise only rejected callers are recorded. */
   readonly audit?: true;
 }
 
-/** Returns the first of the operation's requirements that applies to the request. */
-export function requirementOf({ requires }: Operation, request: unknown): Requirement | undefined {
-  return requires?.find(({ usedBy }) => usedBy?.(request as never) ?? true);
+/** Returns the feature with the highest version that a request uses. Among equal versions, it is the first listed. */
+export function requirementOf({ requires }: Operation, request: unknown): Feature | undefined {
+  if (requires === undefined) return undefined;
+  let newest: Feature | undefined;
+  for (const feature of requires) {
+    if (newest !== undefined && newest.version >= feature.version) continue;
+    if (feature.usedBy?.(request as never) ?? true) newest = feature;
+  }
+  return newest;
+}
+
+/** Returns the operation's feature with the highest version. Once it is active, no request needs to be inspected. */
+export function newestFeatureOf({ requires }: Required<Pick<Operation, 'requires'>>): Feature {
+  return requires.reduce((newest, feature) => (feature.version > newest.version ? feature : newest));
 }

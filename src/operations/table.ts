@@ -1,90 +1,11 @@
-import { namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6 } from '../base/index.js';
-import { hasTags, needsVersion5, type QueryTerms } from '../event/index.js';
-import type { Operation, Requirement } from './operation.js';
+import { FEATURES } from './features.js';
+import type { Operation } from './operation.js';
 
-interface WebhookRequest {
-  readonly settings: { readonly headers?: object | undefined; readonly uniqueIds?: boolean | undefined };
-}
-
-interface FilteredRequest {
-  readonly filter?: QueryTerms | undefined;
-  readonly settings?: { readonly filter?: QueryTerms | undefined } | undefined;
-  readonly snapshotKey?: string | undefined;
-}
-
-const PAUSING: Requirement = { version: VERSION_4, feature: 'pausing a consumer group' };
-const SCHEDULING: Requirement = { version: VERSION_4, feature: 'scheduled delivery' };
-const PROJECTIONS: Requirement = { version: VERSION_4, feature: 'a projection' };
-const GROWING_PROJECTION: Requirement = {
-  version: VERSION_5,
-  feature: 'a projection with growFilter',
-  usedBy: ({ growFilter }: { readonly growFilter?: boolean }) => growFilter === true,
-};
-const SNAPSHOTS: Requirement = { version: VERSION_4, feature: 'an aggregate snapshot' };
-const DISCARDING: Requirement = { version: VERSION_5, feature: 'discarding snapshots' };
-export const IDEMPOTENCY_KEYS: Requirement = { version: VERSION_5, feature: 'an idempotency key' };
-const QUERIES: Requirement = {
-  version: VERSION_5,
-  feature: 'a filter with tags, anyOf, subtrees or templates',
-  usedBy: ({ filter, settings, snapshotKey }: FilteredRequest) =>
-    needsVersion5(filter ?? settings?.filter ?? {}) || Boolean(snapshotKey && filter?.types?.length),
-};
-const TAGS: Requirement = {
-  version: VERSION_5,
-  feature: 'an event with tags',
-  usedBy: ({ body }: { readonly body?: { readonly body: Uint8Array } }) => body !== undefined && hasTags(body.body),
-};
-const ERASURE: Requirement = { version: VERSION_5, feature: 'erasure' };
-export const ERASURE_LIMIT: Requirement = {
-  version: VERSION_6,
-  feature: 'an erasure with maxEvents',
-  usedBy: ({ maxEvents }: { readonly maxEvents?: number | undefined }) => maxEvents !== undefined,
-};
-const LATEST: Requirement = {
-  version: VERSION_4,
-  feature: 'latest',
-  usedBy: ({ latest }: { readonly latest?: boolean }) => latest === true,
-};
-/** An older leader would ignore `copyIds` and unpark every event. */
-const COPY_IDS: Requirement = {
-  version: VERSION_4,
-  feature: 'selecting parked events by id',
-  usedBy: ({ copyIds }: { readonly copyIds?: readonly string[] }) => copyIds !== undefined,
-};
-const JOBS: Requirement = { version: VERSION_5, feature: 'managing the jobs of a consumer group' };
-const ORDERING_KEYS: Requirement = {
-  version: VERSION_5,
-  feature: 'an ordering key',
-  usedBy: ({ settings }: { readonly settings?: { readonly orderBy?: readonly unknown[] | undefined } }) =>
-    Boolean(settings?.orderBy?.length),
-};
-const WEBHOOK_HEADERS: Requirement = {
-  version: VERSION_4,
-  feature: 'a custom webhook header',
-  usedBy: ({ settings: { headers = {} } }: WebhookRequest) => Object.keys(headers).length > 0,
-};
-const UNIQUE_IDS: Requirement = {
-  version: VERSION_4,
-  feature: 'a unique webhook id',
-  usedBy: ({ settings }: WebhookRequest) => settings.uniqueIds === true,
-};
-/** An older member would ignore the restriction. */
-const GROUP_PERMISSIONS: Requirement = {
-  version: VERSION_4,
-  feature: 'limiting a permission to consumer groups',
-  usedBy: ({ permissions }: { readonly permissions: readonly Permission[] }) => permissions.some(namesGroups),
-};
-const ERASE_PERMISSION: Requirement = {
-  version: VERSION_5,
-  feature: 'the erase permission',
-  usedBy: ({ permissions }: { readonly permissions: readonly Permission[] }) =>
-    permissions.some(({ actions }) => actions.some((action) => action.toLowerCase() === 'erase')),
-};
-const PAUSING_WEBHOOKS: Requirement = {
-  version: VERSION_5,
-  feature: 'pausing the webhooks of an account',
-  usedBy: ({ pauseWebhooks }: { readonly pauseWebhooks?: boolean }) => pauseWebhooks === true,
-};
+/**
+ * Checked against a `VersionedAppend`, before a batch is relayed and before it is proposed. Scheduled events need no
+ * check before a relay, so the stream checks them when it validates them.
+ */
+const APPEND_FEATURES = [FEATURES.idempotencyKeys, FEATURES.tags, FEATURES.conditionQueries];
 
 export const OPERATIONS = {
   // Events
@@ -95,6 +16,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
+    requires: APPEND_FEATURES,
   },
   produce: {
     rpc: 'EventService/Produce',
@@ -103,6 +25,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
+    requires: APPEND_FEATURES,
   },
   publish: {
     rpc: 'EventService/Publish',
@@ -111,7 +34,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [TAGS],
+    requires: [FEATURES.tags],
   },
   deliverToListeners: { relayName: 'events.hand', permission: 'peer', runsOn: 'node', effect: 'write' },
   openProducer: {
@@ -129,7 +52,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
-    requires: [QUERIES, LATEST],
+    requires: [FEATURES.queries, FEATURES.latest],
   },
   /** A `read` whose request names a channel. */
   readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read' },
@@ -140,7 +63,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
-    requires: [IDEMPOTENCY_KEYS],
+    requires: [FEATURES.idempotencyKeys],
   },
   getEvent: {
     rpc: 'EventService/Get',
@@ -180,7 +103,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [SCHEDULING],
+    requires: [FEATURES.scheduling],
   },
   getScheduled: {
     rpc: 'ScheduleService/GetScheduled',
@@ -190,7 +113,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [{ version: VERSION_5, feature: 'the state of a scheduled event' }],
+    requires: [FEATURES.scheduleStates],
   },
   cancelScheduled: {
     rpc: 'ScheduleService/CancelScheduled',
@@ -200,7 +123,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [SCHEDULING],
+    requires: [FEATURES.scheduling],
     audit: true,
   },
   /** `CancelScheduled` also accepts this permission. */
@@ -211,7 +134,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [SCHEDULING],
+    requires: [FEATURES.scheduling],
   },
 
   // Consumer groups
@@ -224,7 +147,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES, ORDERING_KEYS],
+    requires: [FEATURES.queries, FEATURES.orderingKeys],
     audit: true,
   },
   getGroup: {
@@ -256,7 +179,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES, ORDERING_KEYS],
+    requires: [FEATURES.queries, FEATURES.orderingKeys],
     audit: true,
   },
   /** Not idempotent: a second reset repeats the events handled since the first, or skips those appended since. */
@@ -280,7 +203,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [PAUSING],
+    requires: [FEATURES.groupPausing],
     audit: true,
   },
   resumeGroup: {
@@ -292,7 +215,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [PAUSING],
+    requires: [FEATURES.groupPausing],
     audit: true,
   },
   deleteGroup: {
@@ -342,7 +265,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [JOBS],
+    requires: [FEATURES.jobs],
   },
   retryJobs: {
     rpc: 'GroupService/RetryJobs',
@@ -353,7 +276,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [JOBS],
+    requires: [FEATURES.jobs],
     audit: true,
   },
   parkJobs: {
@@ -365,7 +288,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [JOBS],
+    requires: [FEATURES.jobs],
     audit: true,
   },
   listParked: {
@@ -385,7 +308,7 @@ export const OPERATIONS = {
     group: 'group',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [COPY_IDS],
+    requires: [FEATURES.copyIds],
     audit: true,
   },
   dropParked: {
@@ -396,7 +319,7 @@ export const OPERATIONS = {
     group: 'group',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [COPY_IDS],
+    requires: [FEATURES.copyIds],
     audit: true,
   },
 
@@ -407,7 +330,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [QUERIES],
+    requires: [FEATURES.queries],
     audit: true,
   },
   getChannel: {
@@ -441,7 +364,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS, ORDERING_KEYS],
+    requires: [FEATURES.queries, FEATURES.webhookHeaders, FEATURES.uniqueWebhookIds, FEATURES.orderingKeys],
     audit: true,
   },
   getWebhook: {
@@ -467,7 +390,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS, ORDERING_KEYS],
+    requires: [FEATURES.queries, FEATURES.webhookHeaders, FEATURES.uniqueWebhookIds, FEATURES.orderingKeys],
     audit: true,
   },
   pauseWebhook: {
@@ -540,7 +463,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES, GROWING_PROJECTION, PROJECTIONS],
+    requires: [FEATURES.queries, FEATURES.growingProjections, FEATURES.projections],
   },
   updateProjection: {
     rpc: 'ProjectionService/UpdateProjection',
@@ -550,7 +473,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [PROJECTIONS],
+    requires: [FEATURES.projections],
   },
   getProjection: {
     rpc: 'ProjectionService/GetProjection',
@@ -560,7 +483,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [PROJECTIONS],
+    requires: [FEATURES.projections],
   },
   listProjections: {
     rpc: 'ProjectionService/ListProjections',
@@ -570,7 +493,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [PROJECTIONS],
+    requires: [FEATURES.projections],
   },
   resetProjection: {
     rpc: 'ProjectionService/ResetProjection',
@@ -580,7 +503,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [QUERIES, GROWING_PROJECTION, PROJECTIONS],
+    requires: [FEATURES.queries, FEATURES.growingProjections, FEATURES.projections],
     audit: true,
   },
   skipProjectionEvent: {
@@ -591,7 +514,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [{ version: VERSION_5, feature: "skipping a projection's event" }],
+    requires: [FEATURES.projectionSkips],
     audit: true,
   },
   setProjectionFilter: {
@@ -602,7 +525,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [{ version: VERSION_5, feature: "changing a projection's filter" }],
+    requires: [FEATURES.projectionFilterChanges],
     audit: true,
   },
   deleteProjection: {
@@ -613,7 +536,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [PROJECTIONS],
+    requires: [FEATURES.projections],
     audit: true,
   },
   /** The handler also requires `append` for the snapshot's globs. */
@@ -624,7 +547,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [QUERIES, SNAPSHOTS],
+    requires: [FEATURES.queries, FEATURES.snapshots],
   },
   discardSnapshots: {
     rpc: 'AggregateService/DiscardSnapshots',
@@ -632,7 +555,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [DISCARDING],
+    requires: [FEATURES.snapshotDiscarding],
     audit: true,
   },
 
@@ -643,7 +566,7 @@ export const OPERATIONS = {
     permission: 'erase',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [ERASURE_LIMIT, ERASURE],
+    requires: [FEATURES.erasureLimit, FEATURES.erasure],
     audit: true,
   },
   listErasures: {
@@ -653,7 +576,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [ERASURE],
+    requires: [FEATURES.erasure],
   },
   exportErasures: {
     rpc: 'ErasureService/ExportErasures',
@@ -662,7 +585,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [ERASURE],
+    requires: [FEATURES.erasure],
   },
   /** The leader only names the replicas. The receiving node then asks each of them. */
   getPurgeProgress: {
@@ -672,7 +595,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [ERASURE],
+    requires: [FEATURES.erasure],
   },
   getReplicaPurge: { relayName: 'erasures.progress', permission: 'erase', runsOn: 'node', effect: 'read' },
 
@@ -709,7 +632,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
-    requires: [{ version: VERSION_6, feature: 'a dry run of a retention change' }],
+    requires: [FEATURES.retentionPreview],
   },
   deleteStream: {
     rpc: 'StreamService/DeleteStream',
@@ -807,7 +730,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
+    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
   listApiKeys: { rpc: 'AccessService/ListApiKeys', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
@@ -828,7 +751,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [PAUSING_WEBHOOKS],
+    requires: [FEATURES.webhookAccounts],
     audit: true,
   },
   createUser: {
@@ -838,7 +761,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
+    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
   listUsers: { rpc: 'AccessService/ListUsers', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
@@ -859,7 +782,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [PAUSING_WEBHOOKS],
+    requires: [FEATURES.webhookAccounts],
     audit: true,
   },
   /** `changePassword` and `createToken` also accept a user's password instead of a credential. */
@@ -875,7 +798,7 @@ export const OPERATIONS = {
     permission: 'any',
     runsOn: 'local',
     effect: 'idempotent',
-    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
+    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
 

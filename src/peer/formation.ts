@@ -1,7 +1,7 @@
-import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
+import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.js';
 import type { KeyPins } from '../machine/cluster/index.js';
 import type { Logger } from '../raft-group/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
+import { type ChannelSecurity, problemOfFailure } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import { copyError } from './copies.js';
 import {
@@ -335,7 +335,7 @@ export class Formation {
     try {
       return await fetchIntroduction(this.discovery, address, this.options.self);
     } catch (error) {
-      return { address, reason: `no answer from ${address}: ${messageOf(error).replace(`${address}: `, '')}` };
+      return { address, reason: `no answer from ${address}: ${problemOfFailure(error)}` };
     }
   }
 

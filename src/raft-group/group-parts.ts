@@ -1,5 +1,6 @@
 import type { ActorId, GroupId, Random } from '../base/index.js';
 import type { Command, MachineKind, StateMachine } from '../machine/index.js';
+import type { ActiveVersion } from '../operations/index.js';
 import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
 import type { Campaigns } from './host/campaigns.js';
 import { Inbox } from './inbox.js';
@@ -13,11 +14,6 @@ import { IndexWaiters, RoleWaiters } from './requests/waiters.js';
 import type { Deadlines } from './time/deadlines.js';
 import { GroupTime } from './time/group-time.js';
 import type { ClockReadings } from './time/peer-clocks.js';
-
-/** The cluster's active version, as known to this node. Every member supports all of its record kinds. */
-export interface ActiveVersion {
-  readonly current: number;
-}
 
 /** The options shared by all Raft groups of a node. */
 export interface SharedOptions {

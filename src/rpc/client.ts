@@ -17,6 +17,7 @@ import { Dialer, requestMemory } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { metadataOf, textOf } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
+import { connectTimeoutError } from './transport-errors.js';
 
 const DEFINITIONS = new WeakMap<RpcService, ServiceDefinition>();
 
@@ -169,8 +170,7 @@ export class RpcClient<Service extends RpcService> {
       );
       // Asking a closed channel to connect would revive it.
       this.assertOpen();
-      if (cause !== undefined)
-        throw new FlotillaError('UNREACHABLE', `${this.address} can't be reached within ${timeoutMs} ms`, { cause });
+      if (cause !== undefined) throw connectTimeoutError(this.address, timeoutMs, cause);
     }
   }
 

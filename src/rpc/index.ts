@@ -22,3 +22,11 @@ export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, 
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
 export { isUnknownMethod } from './status.js';
 export { TokenSource } from './token-source.js';
+export {
+  connectionError,
+  connectTimeoutError,
+  probeError,
+  problemOfFailure,
+  responseTimeoutError,
+  summaryOfFailure,
+} from './transport-errors.js';

@@ -8,6 +8,7 @@ import {
   isEncodingFailure,
   mayHaveBeenSent,
 } from './grpc-internals/index.js';
+import { connectionError, interruptedCallError } from './transport-errors.js';
 
 /** Trailers of a failed call: the stable error code and reason, and the leader's HOST:PORT if known. */
 const CODE_TRAILER = 'flotilla-code';
@@ -39,6 +40,16 @@ export function statusFromError(error: unknown): StatusObject {
   if (retryAfterMs !== undefined) metadata.set(RETRY_TRAILER, String(retryAfterMs));
   if (hadNoEffect === true) metadata.set(NO_EFFECT_TRAILER, 'true');
   return { code: GrpcStatus[ERRORS[code].grpc], details: transportable(message), metadata };
+}
+
+/** Keyed by the trailers, because grpc-js copies the rest of a status. */
+const CONNECTION_ERRORS = new WeakMap<Metadata, FlotillaError>();
+
+/** The status of an in-process call that did not start. A connection error reaches the caller as the same object. */
+export function statusOfUnsent(error: unknown): StatusObject {
+  const status = statusFromError(error);
+  if (error instanceof FlotillaError && error.code === 'UNREACHABLE') CONNECTION_ERRORS.set(status.metadata, error);
+  return status;
 }
 
 /**
@@ -120,6 +131,8 @@ export function errorFromStatus(
   usesDefaultRoots = false,
 ): FlotillaError {
   const { details, metadata } = failed;
+  const local = CONNECTION_ERRORS.get(metadata);
+  if (local !== undefined) return local;
   const reportedCode = textOf(metadata, CODE_TRAILER);
   if (reportedCode !== undefined && isErrorCode(reportedCode))
     return errorFromRecord(
@@ -133,15 +146,16 @@ export function errorFromStatus(
       },
       failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
     );
+  const isTimeout = failed.code === GrpcStatus.DEADLINE_EXCEEDED;
   if (!mayHaveBeenSent(failed)) {
     const { text, reason } = connectionFailure(details, usesDefaultRoots);
-    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${text}`, { cause: failed, reason });
+    return connectionError(address, text, { cause: failed, reason, isTimeout });
   }
   const code = codeOfTransport(failed);
   const hint = HINTS[code];
   const words = cleanDetails(details);
   const why = hint === undefined ? words : `${hint}: ${words}`;
-  return new FlotillaError(code, `${address}: ${why}`, { cause: failed });
+  return interruptedCallError(code, address, why, { cause: failed, isTimeout });
 }
 
 export function textOf(metadata: Metadata, key: string): string | undefined {

@@ -1,5 +1,5 @@
 import { runSliced, withTimeout } from '../async/index.js';
-import { FlotillaError, LIMITS, type ProjectionState, VERSION_5 } from '../base/index.js';
+import { FlotillaError, LIMITS, type ProjectionState } from '../base/index.js';
 import { type Event, formatEventId } from '../event/index.js';
 import {
   acceptsGap,
@@ -10,6 +10,7 @@ import {
   resumableCounter,
   type StoredFilter,
 } from '../machine/stream/index.js';
+import { FEATURES } from '../operations/index.js';
 import { compileStoredFilter } from '../wire/index.js';
 import { type CountedLog, scanToCount } from './consumers/tally.js';
 import type { EventIndex } from './event-index/index.js';
@@ -155,7 +156,7 @@ export class ProjectionMonitor {
    * next matching event.
    */
   async noteIdle(firstKept: number): Promise<void> {
-    if (this.options.activeVersion.current < VERSION_5) return;
+    if (!this.options.activeVersion.has(FEATURES.projectionTracking)) return;
     const note = async (projection: Projection): Promise<void> => {
       const { name, epoch, checkpoint, idle } = projection;
       const position = checkpointCounter(checkpoint);

@@ -1,4 +1,14 @@
 import { LIMITS, UNKNOWN_VERSION, versionError } from '../base/index.js';
+import {
+  type ActiveVersion,
+  type Feature,
+  newestFeatureOf,
+  OPERATIONS,
+  requirementOf,
+  type VersionedAppend,
+} from '../operations/index.js';
+import type { PackedBody } from '../wire/index.js';
+import type { BatchOptions } from './ports.js';
 import type { StreamOptions } from './stream-group.js';
 
 const POLL_MS = 20;
@@ -8,10 +18,19 @@ const POLL_MS = 20;
  */
 const WAIT_MS = 300;
 
-/** A feature that an append uses, and the cluster version that introduced it. */
-export interface VersionedFeature {
-  readonly name: string;
-  readonly version: number;
+const NEWEST_APPEND_FEATURE = newestFeatureOf(OPERATIONS.append);
+
+/** The feature of an append that needs a higher cluster version than the active one, if any. */
+export function missingFeature(
+  activeVersion: ActiveVersion,
+  body: PackedBody,
+  batch: BatchOptions,
+): Feature | undefined {
+  if (activeVersion.has(NEWEST_APPEND_FEATURE)) return undefined;
+  const conditions = batch.conditions?.map(({ terms }) => terms);
+  const append: VersionedAppend = { body, idempotencyKey: batch.key, conditions };
+  const needed = requirementOf(OPERATIONS.append, append);
+  return needed === undefined || activeVersion.has(needed) ? undefined : needed;
 }
 
 /**
@@ -21,18 +40,16 @@ export interface VersionedFeature {
  */
 export async function requireFeature(
   { activeVersion, clock, group }: StreamOptions,
-  { name, version }: VersionedFeature,
+  feature: Feature,
   startedMs: number,
   arrivedMs: number,
 ): Promise<void> {
-  while (activeVersion.current < version) {
+  while (!activeVersion.has(feature)) {
     const isStarting = arrivedMs - startedMs < LIMITS.scheduleActivationMs;
     if (!isStarting || clock.nowMs() - arrivedMs >= WAIT_MS)
-      throw versionError(
-        name,
-        version,
-        isStarting || group.leader === undefined ? UNKNOWN_VERSION : activeVersion.current,
-      );
+      throw versionError(feature, isStarting || group.leader === undefined ? UNKNOWN_VERSION : activeVersion.current);
     await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
   }
 }
+
+export type VersionedFeature = Feature;

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../base/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
+import { type ChannelSecurity, connectionError } from '../rpc/index.js';
 import { type LocalServer, localChannel } from '../rpc/server.js';
 import type { MemoryHost } from './memory-host.js';
 
@@ -55,7 +55,7 @@ export class MemoryNetwork {
     if (this.isClosed) return new FlotillaError('STORE_CLOSED', 'the test cluster is closed');
     const to = this.hostAt(address);
     if (to === undefined || !this.isCut(from, to)) return to?.node?.server;
-    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: the network is partitioned`);
+    return connectionError(address, 'the network is partitioned');
   }
 
   private hostAt(address: string): MemoryHost | undefined {

@@ -25,6 +25,7 @@ import type {
   MachineKind,
   StateMachine,
 } from '../../src/machine/index.js';
+import { ActiveVersion } from '../../src/operations/index.js';
 import type { Message } from '../../src/raft/index.js';
 import { Campaigns } from '../../src/raft-group/host/campaigns.js';
 import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.js';
@@ -166,7 +167,7 @@ class SumCluster {
           this.inFlight.push({ from: self, to, message, records }) > 0,
       },
       clock,
-      activeVersion: { current: 1 },
+      activeVersion: new ActiveVersion(1),
       clocks: { toleranceMs: LIMITS.clockToleranceMs, readingOf: () => undefined, steadyMs: () => 0 },
       deadlines: new Deadlines(clock, 50),
       campaigns: new Campaigns(),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { type Feature, OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
 import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
@@ -221,10 +221,11 @@ test('a follower that loses its replica still returns the result from the leader
 });
 
 test('an operation is rejected before routing until its required cluster version is active', async () => {
-  const requireVersion = (version: number, feature: string): Promise<never> =>
-    Promise.reject(new FlotillaError('UPGRADE_NEEDED', `${feature} ${version}`));
+  const requireFeature = ({ name, version }: Feature): Promise<never> =>
+    Promise.reject(new FlotillaError('UPGRADE_NEEDED', `${name} ${version}`));
   const usesEverything = {
     stream: '',
+    idempotencyKey: 'a',
     latest: true,
     copyIds: [],
     maxEvents: 0,
@@ -237,9 +238,9 @@ test('an operation is rejected before routing until its required cluster version
   const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
   assert.ok(gated.length > 0);
   for (const operation of gated) {
-    const { feature, version } = present(operation.requires?.[0], 'the operation has a requirement');
-    const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { requireVersion } }));
+    const { name, version } = present(operation.requires?.[0], 'the operation has a requirement');
+    const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { requireFeature } }));
     const call = dispatcher.register(operation, () => assert.fail('the handler must not run'));
-    await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${feature} ${version}` });
+    await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${name} ${version}` });
   }
 });

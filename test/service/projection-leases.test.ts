@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, logIndex, unrestricted, VERSION_4, VERSION_5 } from '../../src/base/index.js';
 import { changedProjections, decodeProjectionChange, type Projection } from '../../src/machine/stream/index.js';
+import { type Feature, versionHas } from '../../src/operations/index.js';
 import { Leases } from '../../src/service/derived/projection-leases.js';
 import { Projections } from '../../src/stream/projections.js';
 
@@ -33,7 +34,7 @@ function leaderOf(isSecured = true) {
   const stream = { projections: new Projections({ group, clock: { nowMs: () => world.nowMs } } as never) };
   const cluster = {
     state: world.accounts,
-    isActive: (version: number) => version <= world.version,
+    has: (feature: Feature) => versionHas(world.version, feature),
     group: { confirmReadIndex: async () => undefined },
   };
   const stored = (): Projection => machine.projections[0] ?? assert.fail();

@@ -1,4 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
+import { FEATURES } from '../../operations/index.js';
+import { askOnce } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
@@ -20,7 +22,6 @@ import { checkRetention } from './retention.js';
 import { Scope, type Selector } from './scope.js';
 import { SnapshotRead } from './snapshot-read.js';
 import { Snapshots } from './snapshots.js';
-import { askForSubtrees, noteGeneration, supportsSubtrees } from './subtree-support.js';
 
 export type Reading = Pick<ReadOptions, 'consistency' | 'signal' | 'endAt'>;
 
@@ -54,7 +55,8 @@ export class HistoryReader<State> {
 
   /** The selector for the next read. */
   get selector(): Selector {
-    return (supportsSubtrees(this.context) ? this.scope.subtree : undefined) ?? this.scope.fallback;
+    const hasSubtrees = this.context.pool.activeVersion.has(FEATURES.queries);
+    return (hasSubtrees ? this.scope.subtree : undefined) ?? this.scope.fallback;
   }
 
   /** Returns false if the selector is known to miss some of the aggregate's events. */
@@ -75,7 +77,8 @@ export class HistoryReader<State> {
 
   /** Reads from the snapshot or the beginning, and applies the events as they arrive. */
   async readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
-    if (this.scope.subtree !== undefined) await askForSubtrees(this.context, reading.signal);
+    // All loads must select events in the same way, by subtree or by glob, to find the same snapshots.
+    if (this.scope.subtree !== undefined) await askOnce(this.context, FEATURES.queries, reading.signal);
     for (let restartsLeft = this.fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
       try {
         const replayed = await this.readAllWith(this.selector, reading, keepBytes);
@@ -148,7 +151,7 @@ export class HistoryReader<State> {
     if (fromSnapshot !== undefined && isSound) await fromSnapshot.saveIfDue({ state, count });
     const { endId, incarnation } = started;
     const { erasureGeneration, firstCounter } = read;
-    noteGeneration(context, erasureGeneration);
+    context.pool.activeVersion.learnFromRead(erasureGeneration);
     const history = { selector, snapshot, events: kept, count, lastCounter, endId, incarnation, erasureGeneration };
     // Keep the events only if the node reported its first retained counter. Without it, a later read could not tell
     // whether retention has removed some of them.

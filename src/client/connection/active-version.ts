@@ -1,7 +1,8 @@
-import { FlotillaError, LIMITS, UNKNOWN_VERSION, versionError } from '../../base/index.js';
-import type { Requirement } from '../../operations/index.js';
-import { proto } from '../../wire/index.js';
-import { callNode, unsupported, withRetry } from './call-with-retry.js';
+import { FlotillaError, LIMITS, toFlotillaError, UNKNOWN_VERSION, versionError } from '../../base/index.js';
+import { type Feature, versionHas } from '../../operations/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
+import { fetchVersions, withRetry } from './call-with-retry.js';
+import { unsupported } from './learned-version.js';
 import type { ClientContext } from './retry-state.js';
 
 /**
@@ -9,9 +10,9 @@ import type { ClientContext } from './retry-state.js';
  * Rejects with UPGRADE_NEEDED. Returns undefined if the version is already known to be active, since the active version
  * never decreases.
  */
-export function whenActive(context: ClientContext, needed: Requirement): Promise<void> | undefined {
+export function whenActive(context: ClientContext, needed: Feature): Promise<void> | undefined {
   const { pool } = context;
-  if (pool.activeVersion >= needed.version) return undefined;
+  if (pool.activeVersion.has(needed)) return undefined;
   let mayActivate = false;
   // Retry briefly, because a newly formed or upgraded cluster raises its version within moments.
   const shouldRetry = ({ code }: FlotillaError, waitedMs: number): boolean =>
@@ -19,12 +20,37 @@ export function whenActive(context: ClientContext, needed: Requirement): Promise
   return withRetry(context, { isRead: true, shouldRetry }, async (retry) => {
     const { address } = retry;
     const call = { timeoutMs: retry.attemptTimeoutMs(), signal: undefined };
-    const listed = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
-    pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
-    if (pool.activeVersion >= needed.version) return;
-    mayActivate = listed.highestVersion >= needed.version;
-    if (mayActivate && listed.activeVersion === UNKNOWN_VERSION)
-      throw versionError(needed.feature, needed.version, UNKNOWN_VERSION);
+    const listed = await fetchVersions(context, address, call);
+    if (pool.activeVersion.has(needed)) return;
+    mayActivate = versionHas(listed.highestVersion, needed);
+    if (mayActivate && listed.activeVersion === UNKNOWN_VERSION) throw versionError(needed, UNKNOWN_VERSION);
     throw new FlotillaError('UPGRADE_NEEDED', `${mayActivate ? 'a cluster member' : address} ${unsupported(needed)}`);
   });
+}
+
+/**
+ * Fetches the cluster version once per connection pool, for a caller that can do without the feature and so does not
+ * wait for an upgrade. Returns undefined if no request is needed.
+ */
+export function askOnce(
+  context: ClientContext,
+  wanted: Feature,
+  signal: AbortSignal | undefined,
+): Promise<void> | undefined {
+  const { activeVersion } = context.pool;
+  return activeVersion.has(wanted) || activeVersion.wasAsked ? undefined : ask(context, signal);
+}
+
+async function ask(context: ClientContext, signal: AbortSignal | undefined): Promise<void> {
+  try {
+    await withRetry(context, { isRead: true, signal }, (retry) =>
+      fetchVersions(context, retry.address, { timeoutMs: retry.attemptTimeoutMs(), signal }),
+    );
+  } catch (error) {
+    // If the node rejects only this call, the caller's own can still succeed. Any other failure would affect both.
+    const failure = toFlotillaError(error);
+    if (failure.code !== 'PERMISSION_DENIED' && failure.code !== 'UPGRADE_NEEDED' && !isUnknownMethod(failure))
+      throw error;
+  }
+  context.pool.activeVersion.wasAsked = true;
 }

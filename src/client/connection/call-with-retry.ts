@@ -1,7 +1,8 @@
-import { FlotillaError, present, toFlotillaError, VERSION_4, VERSION_5, VERSION_6 } from '../../base/index.js';
-import { operationOfRpc, type Requirement, requirementOf } from '../../operations/index.js';
-import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../rpc/index.js';
+import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
+import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
+import { type MethodNames, probeError, type RequestOf, type ResponseOf, type RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import { requireNodeSupport, type VersionReport } from './learned-version.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { linkSignals } from './signals.js';
 
@@ -21,11 +22,9 @@ export interface RetryCallOptions extends RetryOptions {
   readonly checkedAs?: object;
 }
 
-/** The first release that supports each cluster version. Earlier releases do not report a version. */
-const RELEASES: Readonly<Record<number, string>> = { [VERSION_4]: '0.2.0', [VERSION_5]: '0.3.0', [VERSION_6]: '0.4.0' };
-
-export function unsupported({ feature, version }: Requirement): string {
-  return `does not support ${feature}; upgrade to ${RELEASES[version]} or later`;
+interface AttemptLimits {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
 }
 
 /**
@@ -87,30 +86,31 @@ export async function probeNode(
   context: ClientContext,
   retry: RetryState,
   { signal }: RetryOptions,
-  needed?: Requirement,
+  needed?: Feature,
 ): Promise<void> {
   const { address } = retry;
   const timeoutMs = retry.attemptTimeoutMs();
   try {
-    const call = { timeoutMs, signal };
-    const { highestVersion } = await callNode(
-      context,
-      address,
-      proto.ClusterServiceDefinition,
-      'listMembers',
-      {},
-      call,
-    );
-    if (needed !== undefined && highestVersion < needed.version)
-      throw new FlotillaError('UPGRADE_NEEDED', `${address} ${unsupported(needed)}`);
+    const versions = await fetchVersions(context, address, { timeoutMs, signal });
+    if (needed !== undefined) requireNodeSupport(address, versions, needed);
   } catch (error) {
     const cause = toFlotillaError(error);
-    if (cause.uncertain)
-      throw new FlotillaError('UNREACHABLE', `${address} is not responding: ${cause.message}`, { cause });
+    if (cause.uncertain) throw probeError(address, cause);
     // UNAUTHENTICATED still proves that the node responds, and the actual request may not need a credential.
     if (cause.code !== 'UNAUTHENTICATED' || needed !== undefined) throw cause;
   }
   retry.recordResponse();
+}
+
+/** Asks a node for its versions, and records the active one. */
+export async function fetchVersions(
+  context: ClientContext,
+  address: string,
+  call: AttemptLimits,
+): Promise<VersionReport> {
+  const versions = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
+  context.pool.activeVersion.learn(versions);
+  return versions;
 }
 
 /** Makes one attempt, over a pooled connection. */
@@ -120,7 +120,7 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
   service: Service,
   name: Name,
   request: RequestOf<Service, Name>,
-  call: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+  call: AttemptLimits,
 ): Promise<ResponseOf<Service, Name>> {
   const connection = pool.connection(address, 'calls');
   const { signal, release } = linkSignals([closing, call.signal]);

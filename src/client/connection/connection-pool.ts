@@ -6,6 +6,7 @@ import { proto } from '../../wire/index.js';
 import { connected } from './connected.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
+import { LearnedVersion } from './learned-version.js';
 import { refreshMembersDuring } from './member-discovery.js';
 import { Multiplexer } from './multiplexer.js';
 import { openDedicatedCall, type ProduceCall, type ProduceCallEvents } from './produce-call.js';
@@ -49,8 +50,7 @@ interface Slot {
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
   readonly firstContact: FirstContact;
-  /** The highest cluster version that is known to be active. See `whenActive`. */
-  activeVersion = 0;
+  readonly activeVersion = new LearnedVersion();
   private readonly context: PoolContext;
   private readonly lanes: Record<Lane, Map<string, Slot>> = {
     calls: new Map(),

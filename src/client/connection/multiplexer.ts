@@ -1,6 +1,6 @@
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import type { ClientDuplex } from '../../rpc/index.js';
+import { type ClientDuplex, responseTimeoutError } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
 import { CallBacklog } from './call-backlog.js';
 import { type CallCarrier, MultiplexedCall, type MultiplexedCallOptions } from './multiplexed-call.js';
@@ -126,8 +126,7 @@ export class Multiplexer implements CallCarrier {
    * together instead of timing out in waves.
    */
   private timeOut(call: MultiplexedCall): void {
-    const message = `${this.address} has not answered within ${call.terms.timeoutMs} ms`;
-    const failure = new FlotillaError('DEADLINE_EXCEEDED', message);
+    const failure = responseTimeoutError(this.address, call.terms.timeoutMs);
     // Calls added to a stream that is not writable would never be sent, and so never time out.
     if (!this.isWritable) this.isRetired = true;
     call.cancel(failure);

@@ -1,6 +1,6 @@
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { CLUSTER_HEADER, type ClientDuplex } from '../../rpc/index.js';
+import { CLUSTER_HEADER, type ClientDuplex, connectTimeoutError } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
 import type { ProduceCall, ProduceCallEvents } from './produce-call.js';
 import { type ProduceCarrier, SharedProduceCall } from './shared-produce-call.js';
@@ -70,7 +70,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
     this.scheduleFlush();
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
-        settle(new FlotillaError('UNREACHABLE', `${this.address} can't be reached within ${timeoutMs} ms`));
+        settle(connectTimeoutError(this.address, timeoutMs));
         // Stop using this stream. Otherwise, retries would keep adding commands that it may never send.
         this.retire();
         call.close();

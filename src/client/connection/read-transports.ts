@@ -1,16 +1,18 @@
-import { FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
-import { OPERATIONS, type Requirement, requirementOf } from '../../operations/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FEATURES, type Feature, OPERATIONS, requirementOf } from '../../operations/index.js';
 import {
   isUnknownMethod,
   type MethodNames,
   type RequestOf,
   type ResponseOf,
   type RpcService,
+  responseTimeoutError,
 } from '../../rpc/index.js';
 import { decodeMessage, proto } from '../../wire/index.js';
-import { callNode, unsupported } from './call-with-retry.js';
+import { fetchVersions } from './call-with-retry.js';
 import { connected } from './connected.js';
 import type { Lane } from './connection-pool.js';
+import { requireNodeSupport } from './learned-version.js';
 import { refreshMembersDuring } from './member-discovery.js';
 import type { ClientContext } from './retry-state.js';
 import { cancelOnAbort, linkSignals } from './signals.js';
@@ -35,8 +37,10 @@ export interface Responses<Response> {
 
 /** Reads events over the node's shared stream, or with a plain call if the node is too old to have one. */
 export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
-  const needed = attempt.context.pool.activeVersion < VERSION_5 ? requirementOf(OPERATIONS.read, request) : undefined;
-  if (needed?.version !== VERSION_5) return openEvents(attempt, request);
+  const needed = requirementOf(OPERATIONS.read, request);
+  // `latest` needs no extra request, because a node that lacks it also rejects the shared stream.
+  if (needed === undefined || needed === FEATURES.latest || attempt.context.pool.activeVersion.has(needed))
+    return openEvents(attempt, request);
   let opened: Responses<proto.ReadResponse> | undefined;
   return {
     async next() {
@@ -50,20 +54,16 @@ export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest)
 
 /**
  * Checks that the node supports the request. An older node would ignore the new terms of a filter and return too many
- * events. A newer node checks the cluster version itself.
+ * events.
  */
 async function requireSupport(
   { context, address, beginTimeoutMs, signals }: ReadAttempt,
-  needed: Requirement,
+  needed: Feature,
 ): Promise<void> {
-  const { pool } = context;
   const { signal, release } = linkSignals(signals);
   try {
     const call = { timeoutMs: beginTimeoutMs, signal };
-    const listed = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
-    pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
-    if (listed.highestVersion < needed.version)
-      throw new FlotillaError('UPGRADE_NEEDED', `${address} ${unsupported(needed)}`);
+    requireNodeSupport(address, await fetchVersions(context, address, call), needed);
   } finally {
     release();
   }
@@ -148,8 +148,7 @@ export function plainResponses<Service extends RpcService, Name extends MethodNa
     hasBegun = true;
     clearTimeout(overdue);
   };
-  const timeOut = (): void =>
-    call.cancel(new FlotillaError('DEADLINE_EXCEEDED', `${address} has not answered within ${beginTimeoutMs} ms`));
+  const timeOut = (): void => call.cancel(responseTimeoutError(address, beginTimeoutMs));
   if (!beginsAtOnce) call.onHeaders(begun);
   return {
     async next() {

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ClusterPin } from '../../rpc/index.js';
+import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import type { ConnectionPool } from './connection-pool.js';
@@ -229,8 +229,8 @@ function isNoResponse({ code }: FlotillaError): boolean {
 
 /** Builds the error for a call that reached no node. It reports the time limit of the call, not of one attempt. */
 export function unreachableError(hosts: Hosts, cause: FlotillaError, limitMs: number): FlotillaError {
-  const { message, reason } = cause;
-  const why = message.replace(/^.*can't be reached: /s, '').replace(/ within [\d.]+ m?s\b/, ` within ${limitMs} ms`);
+  const { reason } = cause;
+  const why = summaryOfFailure(cause, limitMs);
   const hint = reason === 'PROTOCOL_MISMATCH' ? '' : 'is one running there? ';
   return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint}${why}`, {
     cause,

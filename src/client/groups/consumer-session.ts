@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
-import { IDEMPOTENCY_KEYS } from '../../operations/index.js';
-import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
+import { FEATURES } from '../../operations/index.js';
+import { type ClientDuplex, RpcClient, responseTimeoutError } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
 import { whenActive } from '../connection/active-version.js';
 import { connected } from '../connection/connected.js';
@@ -201,7 +201,7 @@ export class ConsumerSession {
   private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     checkCallSize(events);
     const { conditions, idempotencyKey } = termsOf(options);
-    if (idempotencyKey !== '') await whenActive(this.context, IDEMPOTENCY_KEYS);
+    if (idempotencyKey !== '') await whenActive(this.context, FEATURES.idempotencyKeys);
     const { body, count, checksum } = packBody(events);
     const receipt = await this.requestWithRetry(answersFor([id], { $case: 'done', value: true }), {
       stream: this.context.stream,
@@ -281,12 +281,12 @@ export class ConsumerSession {
     const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
     const cutoffMs = (this.watch?.runningMs ?? 0) - timeoutMs;
     if (cutoffMs <= 0) return;
-    const late = `${this.client.address} has not answered within ${timeoutMs} ms`;
-    if (this.state === 'joining') this.call.cancel(new FlotillaError('DEADLINE_EXCEEDED', late));
+    const late = (): FlotillaError => responseTimeoutError(this.client.address, timeoutMs);
+    if (this.state === 'joining') this.call.cancel(late());
     for (const [requestId, { sentMs, resolve }] of this.requests) {
       if (sentMs >= cutoffMs) return;
       this.requests.delete(requestId);
-      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', `${late}; ${UNCONFIRMED}`) });
+      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', `${late().message}; ${UNCONFIRMED}`) });
     }
   }
 

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
@@ -13,6 +13,7 @@ import { checkText } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import type { QueryItem } from '../read/filter-options.js';
+import { ConditionNames } from './condition-names.js';
 import { EVENT_KEYS } from './event-input.js';
 
 /** The expected last event of a namespace. */
@@ -105,27 +106,10 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
     });
   } else if (after !== undefined) throw invalidArgument('after: requires expectNone');
   for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
-  try {
-    compileConditions(conditions);
-  } catch (error) {
-    // The conditions of an aggregate command correspond to no option.
-    if (!(error instanceof FlotillaError) || CONDITION_TERMS in options) throw error;
-    throw invalidArgument(error.message.replace(/^conditions[\w.[\]]*/, (field) => optionOf(field, expectNone)));
-  }
+  // The conditions of an aggregate command correspond to no option.
+  if (conditions.length > 0)
+    compileConditions(conditions, CONDITION_TERMS in options ? undefined : new ConditionNames(expectNone));
   return conditions;
-}
-
-/** Converts a request field, such as `conditions[0].anyOf[1].globs[0]`, to its option: `expectNone[1].glob`. */
-function optionOf(field: string, expectNone: unknown): string {
-  if (field === 'conditions') return 'expectLast';
-  if (expectNone === undefined || !field.startsWith('conditions[0]')) return 'expectLast.namespace';
-  const [, at, key, index = ''] = /\.(?:globs|anyOf)\[(\d+)\](?:\.(\w+)(\[\d+\])?)?/.exec(field) ?? [];
-  if (at === undefined) return 'expectNone';
-  const entry: unknown = Array.isArray(expectNone) ? expectNone[Number(at)] : expectNone;
-  const option = Array.isArray(expectNone) ? `expectNone[${at}]` : 'expectNone';
-  if (key === undefined || typeof entry !== 'object' || entry === null) return option;
-  const name = key in entry ? key : key.replace(/s$/, '');
-  return `${option}.${name}${Array.isArray(Reflect.get(entry, name)) ? index : ''}`;
 }
 
 /**

@@ -1,4 +1,4 @@
-import { counter, FlotillaError, LIMITS } from '../../base/index.js';
+import { counter, FlotillaError, LIMITS, rejectedEventOf } from '../../base/index.js';
 import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
 import { type AppendTerms, NO_TERMS } from './append-options.js';
@@ -147,9 +147,9 @@ export class Batch {
    * Splits a rejected batch to isolate the offending call. A batch of one call yields one part. If the error names an
    * event, such as `events[3]`, that event's call gets a separate batch. Otherwise the batch is bisected.
    */
-  split({ message }: FlotillaError): Batch[] {
-    const named = /\bevents\[(\d+)\]/.exec(message)?.[1];
-    const blamed = named === undefined ? -1 : this.callOf(Number(named));
+  split(error: FlotillaError): Batch[] {
+    const rejected = rejectedEventOf(error);
+    const blamed = rejected === undefined ? -1 : this.callOf(rejected.position);
     const ends = blamed === -1 ? [Math.ceil(this.calls.length / 2)] : [blamed, blamed + 1];
     return [0, ...ends]
       .map((begin, part) => this.calls.slice(begin, ends[part]))

@@ -1,5 +1,5 @@
 import { checkIdempotencyKey } from '../../event/index.js';
-import { IDEMPOTENCY_KEYS } from '../../operations/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { proto } from '../../wire/index.js';
 import { whenActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
@@ -14,7 +14,7 @@ export async function findReceipt(
   signal?: AbortSignal,
 ): Promise<Receipt | undefined> {
   checkIdempotencyKey(idempotencyKey, 'idempotencyKey');
-  const activation = whenActive(context, IDEMPOTENCY_KEYS);
+  const activation = whenActive(context, FEATURES.idempotencyKeys);
   if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
   const request = { stream: context.stream, idempotencyKey };
   const options = { signal, skipsVersionCheck: true };

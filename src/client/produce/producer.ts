@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
-import { IDEMPOTENCY_KEYS } from '../../operations/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import { checkMaxEventBytes } from '../compat/deprecated-options.js';
 import { whenActive } from '../connection/active-version.js';
@@ -158,7 +158,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private checkKeySupport(): Promise<void> | undefined {
-    return whenActive(this.context, IDEMPOTENCY_KEYS)?.finally(() => {
+    return whenActive(this.context, FEATURES.idempotencyKeys)?.finally(() => {
       this.keySupport = undefined;
     });
   }

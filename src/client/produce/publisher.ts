@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError, upgradeErrorFor } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { packBody, proto, upgradeErrorFor } from '../../wire/index.js';
+import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

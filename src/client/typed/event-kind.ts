@@ -1,4 +1,4 @@
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { COMPATIBLE_KEY, excerpt, type NewEvent, VERSION_KEY, withDataVersion } from '../../event/index.js';
 import { decodePayload, encodePayload, invalidPayload } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
@@ -11,7 +11,14 @@ import { warnOnce } from '../warnings.js';
 import type { TypedEvent } from './event-types.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
-import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema, validate } from './standard-schema.js';
+import {
+  isSchema,
+  type SchemaInput,
+  type SchemaOutput,
+  type StandardSchema,
+  validate,
+  withDateAdvice,
+} from './standard-schema.js';
 import { changesAgain, isJsonValue, type StoredData, storedData } from './stored-data.js';
 import { type TagValues, tagOf, tagsOf } from './tag-values.js';
 import { type VersionOptions, Versions, versionOf } from './versions.js';
@@ -301,10 +308,4 @@ function orderKeyOf(orderBy: NonNullable<EventDefinition['orderBy']>, template: 
   if (typeof orderBy === 'object' && typeof orderBy?.tag === 'string')
     return { tag: tagOf(orderBy.tag.replace(/:$/, ''), ''), namespace: template };
   throw invalidArgument(`${template}.orderBy: must be a prefix of the template, or { tag: NAME }`);
-}
-
-function withDateAdvice(error: unknown): unknown {
-  if (!(error instanceof TypeError && /expected date.* received (string|")/i.test(error.message))) return error;
-  const advice = 'JSON stores a Date as a string, so use a schema that converts it back, such as z.coerce.date()';
-  return new TypeError(`${messageOf(error)}; ${advice}`);
 }

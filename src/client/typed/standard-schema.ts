@@ -42,3 +42,10 @@ function formatPath(path: SchemaIssue['path'] = []): string {
   const parts = path.map((part) => String(typeof part === 'object' ? part.key : part));
   return parts.length === 0 ? '' : `${parts.join('.')}: `;
 }
+
+/** Standard Schema gives an issue no code, so this recognizes the wording of the common libraries. */
+export function withDateAdvice(error: unknown): unknown {
+  if (!(error instanceof TypeError && /expected date.* received (string|")/i.test(error.message))) return error;
+  const advice = 'JSON stores a Date as a string, so use a schema that converts it back, such as z.coerce.date()';
+  return new TypeError(`${error.message}; ${advice}`);
+}

@@ -5,6 +5,7 @@
 import { FlotillaError, LIMITS, VERSION_4, VERSION_5 } from '../../base/index.js';
 import { traitsOf } from '../../machine/index.js';
 import { stateWithoutKeys } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { type CallContext, CLIENT_VERSION_HEADER, type ResponseStream } from '../../rpc/index.js';
 import { decodeCheckpoint, encodeCheckpointWithFallback, openRecord, type proto, withKind } from '../../wire/index.js';
 
@@ -34,7 +35,7 @@ export function withReadableLog(stream: LogStream, call: Pick<CallContext, 'meta
 function readableRecord(bytes: Uint8Array, version: number): Uint8Array {
   const record = openRecord(bytes);
   const { kind, index, purgedBy } = record;
-  const needed = Math.max(traitsOf(kind).since, purgedBy === undefined ? 0 : VERSION_5);
+  const needed = Math.max(traitsOf(kind).since, purgedBy === undefined ? 0 : FEATURES.erasure.version);
   if (needed <= version) return bytes;
   // The payload keeps its account, so a restored stream still ignores the snapshots of revoked accounts.
   if (kind === 'attributed-snapshot' && purgedBy === undefined) return withKind(record, 'aggregate-snapshot');

@@ -64,7 +64,7 @@ export class GuestNode {
 
   /** Whether the node can serve requests, including those that need the latest cluster version. */
   get isReady(): boolean {
-    const isCurrent = this.member?.replication.cluster.isActive(SUPPORTED_VERSIONS.highest) === true;
+    const isCurrent = this.member?.replication.cluster.activeVersion === SUPPORTED_VERSIONS.highest;
     return isCurrent && this.supervisor.node?.readiness().ready === true;
   }
 

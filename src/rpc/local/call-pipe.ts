@@ -1,7 +1,7 @@
 import { type ChannelInterface, status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { callerGone } from '../../base/index.js';
 import type { OnMessage } from '../flow-control.js';
-import { statusFromError } from '../status.js';
+import { statusOfUnsent } from '../status.js';
 
 type GrpcCall = ReturnType<ChannelInterface['createCall']>;
 type Listener = Parameters<GrpcCall['start']>[1];
@@ -63,7 +63,7 @@ export class CallPipe implements GrpcCall {
       try {
         if (this.status === undefined) this.connect(this, metadata);
       } catch (error) {
-        this.finish(statusFromError(error));
+        this.finish(statusOfUnsent(error));
       }
     });
   }

@@ -2,6 +2,7 @@ import { type ChannelInterface, connectivityState, credentials, type Deadline, s
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { ChannelParts } from '../channel-security.js';
 import { errorFromStatus } from '../status.js';
+import { connectionError } from '../transport-errors.js';
 import { CallPipe } from './call-pipe.js';
 import type { LocalServer } from './local-server.js';
 
@@ -66,10 +67,6 @@ class LocalChannel implements ChannelInterface {
     const server = this.route.target();
     if (server instanceof FlotillaError || server?.isClosed === false) return server;
     // Peers treat CONNECTION_REFUSED as proof that a node is down, and start an election early.
-    return new FlotillaError(
-      'UNREACHABLE',
-      `${this.route.address}: can't be reached: the node is stopped (ECONNREFUSED)`,
-      { reason: 'CONNECTION_REFUSED' },
-    );
+    return connectionError(this.route.address, 'the node is stopped (ECONNREFUSED)', { reason: 'CONNECTION_REFUSED' });
   }
 }

@@ -3,8 +3,9 @@
  * restrictions chose that filter, a caller with wider access would miss events without noticing, so the restrictions
  * are stored with the filter as `limitedTo`.
  */
-import { FlotillaError, VERSION_5 } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
 import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
 
@@ -13,7 +14,7 @@ import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
  * version 5.
  */
 export function originOf(scope: Scope | undefined, view: VersionView): FilterOrigin {
-  return scope !== undefined && requireCluster(view()).isActive(VERSION_5) ? { limitedTo: scope.globs } : {};
+  return scope !== undefined && requireCluster(view()).has(FEATURES.filterOrigins) ? { limitedTo: scope.globs } : {};
 }
 
 /** Throws ALREADY_EXISTS if the caller's scope is wider than that of the caller who chose the filter. */

@@ -1,4 +1,5 @@
-import { type Account, type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
+import { type Account, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import type { AccountWebhook, WebhookUseCases } from '../groups/webhooks.js';
 import { type AccountRef, currentRef } from './account-ref.js';
@@ -37,7 +38,7 @@ export class Revocations {
     await cluster.group.confirmReadIndex();
     const account = currentRef(named, cluster.state);
     await remove();
-    if (account === undefined || !cluster.isActive(VERSION_5)) return { webhooks: [], uncheckedStreams: [] };
+    if (account === undefined || !cluster.has(FEATURES.webhookAccounts)) return { webhooks: [], uncheckedStreams: [] };
     const streams = cluster.state.streams.map(({ name }) => name).sort();
     return await this.search(uncounted(caller), streams, account, pauseWebhooks);
   }

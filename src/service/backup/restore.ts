@@ -90,7 +90,9 @@ export class RestoreUseCases {
 
   private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
     if (log.requiredVersion > FIRST_VERSION)
-      await this.options.view().cluster?.requireVersion(log.requiredVersion, 'restoring the data in this backup');
+      await this.options
+        .view()
+        .cluster?.requireFeature({ version: log.requiredVersion, name: 'restoring the data in this backup' });
     await log.finish();
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
   }

@@ -1,5 +1,6 @@
-import { type Caller, FlotillaError, IN_PROCESS, LIMITS, VERSION_5 } from '../../base/index.js';
+import { type Caller, FlotillaError, IN_PROCESS, LIMITS } from '../../base/index.js';
 import type { Projection } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
@@ -14,7 +15,7 @@ export interface LeaseOptions {
 
 /** Whether the cluster version allows the fields and actions that were added after release 0.2.0. */
 export function isTracking(view: VersionView): boolean {
-  return requireCluster(view()).isActive(VERSION_5);
+  return requireCluster(view()).has(FEATURES.projectionTracking);
 }
 
 /**

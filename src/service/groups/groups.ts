@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import { checkGroupName, grownRules, needsVersion5, type OrderRule } from '../../event/index.js';
 import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import {
   type Delivery,
   ExpiredDeliveries,
@@ -188,12 +188,13 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
     );
   // An existing group ignores `start`, which retention may have removed by now.
   if (groups.get(name) === undefined) {
-    const hasVersion5 = (request.growFilter === true || wantsDefaultOrder(request)) && (await awaitVersion5(context));
+    const hasOrderingKeys =
+      (request.growFilter === true || wantsDefaultOrder(request)) && (await awaitOrderingKeys(context));
     const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: hasVersion5 && wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
+      settings: hasOrderingKeys && wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
       position: await positionOf(stream, start),
       ...originOf(scope, view),
       ...growthOf(view, request.growFilter),
@@ -226,12 +227,12 @@ function wantsDefaultOrder({ settings: { order, orderBy }, derivedOrderBy = [] }
 }
 
 /**
- * Returns whether version 5 is active. This waits for a new cluster, which activates all versions at once. Its first
- * consumer groups would otherwise be stored without their default order and their permission to grow.
+ * Returns whether ordering keys are active. This waits for a new cluster, which activates all versions at once. Its
+ * first consumer groups would otherwise be stored without their default order and their permission to grow.
  */
-async function awaitVersion5({ view }: StreamContext): Promise<boolean> {
+async function awaitOrderingKeys({ view }: StreamContext): Promise<boolean> {
   try {
-    await requireCluster(view()).requireVersion(VERSION_5, 'an ordering key');
+    await requireCluster(view()).requireFeature(FEATURES.orderingKeys);
     return true;
   } catch (error) {
     if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return false;
@@ -249,7 +250,7 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
   const { name, settings } = groupOf(stream, request.name);
   const grown = grownSettings(settings, request);
   if (grown === undefined) return undefined;
-  if (needsVersion5(grown.filter)) await requireCluster(view()).requireVersion(VERSION_5, 'a filter with templates');
+  if (needsVersion5(grown.filter)) await requireCluster(view()).requireFeature(FEATURES.growingGroups);
   await stream.consumers.update(name, (group) => {
     // The consumer group may have been recreated in the meantime.
     if (group.webhook !== undefined || !isVisible(group, scope)) return undefined;

@@ -8,7 +8,6 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
   type SharedSettingName,
-  VERSION_5,
 } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
 import {
@@ -21,7 +20,7 @@ import {
   type WebhookGroup,
   type WebhookSecret,
 } from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
@@ -295,7 +294,7 @@ async function webhookInfoOf(context: StreamContext, name: string): Promise<Webh
 /** The caller's account. Undefined before cluster version 5, and in an unsecured cluster. */
 function recordedAccount({ caller, view }: StreamContext, isSecured: boolean): AccountRef | undefined {
   const cluster = requireCluster(view());
-  return isSecured && cluster.isActive(VERSION_5) ? accountRefOf(caller, cluster.state) : undefined;
+  return isSecured && cluster.has(FEATURES.webhookAccounts) ? accountRefOf(caller, cluster.state) : undefined;
 }
 
 /** Describes an account for the caller. Only administrators may learn the names of other accounts. */

@@ -5,7 +5,6 @@ import {
   invalidArgument,
   LIMITS,
   UNKNOWN_VERSION,
-  VERSION_5,
   versionError,
 } from '../../base/index.js';
 import {
@@ -13,12 +12,10 @@ import {
   type ConditionTerms,
   checkNewEvent,
   compileConditions,
-  conditionNeedsVersion5,
   type EventId,
   type EventLimits,
   type HashedKey,
   hasSchedules,
-  hasTags,
   isCompressed,
   type NewEvent,
   NO_PRODUCER,
@@ -27,6 +24,14 @@ import {
 } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { isFirstOfUnnamed } from '../../machine/stream/index.js';
+import {
+  FEATURES,
+  newestFeatureOf,
+  OPERATIONS,
+  requirementOf,
+  type VersionedAppend,
+  versionHas,
+} from '../../operations/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
@@ -194,7 +199,7 @@ export class AppendAdmission {
 
   /** @internal Whether the cluster can store idempotency keys. */
   get storesKeys(): boolean {
-    return this.activeVersion() >= VERSION_5;
+    return versionHas(this.activeVersion(), FEATURES.idempotencyKeys);
   }
 
   /**
@@ -276,9 +281,7 @@ export class AppendAdmission {
   /** Validates and encodes a batch for relaying to another node. */
   toRelayed({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
     const packed = checkBatch(content, this.limits);
-    // An older node would ignore a key or part of a query.
-    const feature = this.storesKeys ? undefined : version5FeatureOf(batch, packed);
-    if (feature !== undefined) throw versionError(feature, VERSION_5, this.activeVersion());
+    requireFeatures(this.activeVersion(), batch, packed);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
@@ -373,8 +376,12 @@ export function receiptOf(stream: Stream, place: Proposed, count: number, deadLe
   };
 }
 
-function version5FeatureOf(batch: Omit<NewBatch, 'content'>, { body }: PackedBody): string | undefined {
-  if (batch.idempotencyKey !== undefined) return 'an idempotency key';
-  if (hasTags(body)) return 'an event with tags';
-  return batch.conditions?.some(conditionNeedsVersion5) ? 'a condition with a query' : undefined;
+const NEWEST_APPEND_FEATURE = newestFeatureOf(OPERATIONS.append);
+
+/** Keeps a batch away from an older node, which would ignore a key or part of a query. */
+function requireFeatures(activeVersion: number, batch: Omit<NewBatch, 'content'>, body: PackedBody): void {
+  if (versionHas(activeVersion, NEWEST_APPEND_FEATURE)) return;
+  const append: VersionedAppend = { body, idempotencyKey: batch.idempotencyKey, conditions: batch.conditions };
+  const needed = requirementOf(OPERATIONS.append, append);
+  if (needed !== undefined && !versionHas(activeVersion, needed)) throw versionError(needed, activeVersion);
 }

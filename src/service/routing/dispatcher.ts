@@ -202,7 +202,7 @@ function ledBy(actor: ActorId, { group: { self, state } }: LeaderScope): LeaderS
 /** Rejects with UPGRADE_NEEDED until the version that a request needs is active, so that no older node receives it. */
 export async function requireVersion(operation: Operation, request: unknown, view: VersionView): Promise<void> {
   const needed = requirementOf(operation, request);
-  if (needed !== undefined) await requireCluster(view()).requireVersion(needed.version, needed.feature);
+  if (needed !== undefined) await requireCluster(view()).requireFeature(needed);
 }
 
 export function iterated<Request, Part>(call: StreamingCall<Request, Part>): IteratedCall<Request, Part> {

@@ -1,6 +1,6 @@
-import { type ActorId, type Caller, FlotillaError, VERSION_5, VERSION_6 } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
@@ -112,7 +112,7 @@ export class EventUseCases {
 
   /** @internal Whether every member reads an `Idempotency-Key` header as UTF-8. */
   get decodesKeyHeaders(): boolean {
-    return this.options.view().cluster?.isActive(VERSION_6) === true;
+    return this.options.view().cluster?.has(FEATURES.utf8KeyHeaders) === true;
   }
 
   /**
@@ -209,7 +209,7 @@ export class EventUseCases {
         : this.spreading.currentReplica(request.stream);
     const plan = planRead(request, stream, scope);
     // List other replicas only from cluster version 5, because an older replica would ignore `spread`.
-    const mayList = request.listTargets === true && this.options.view().cluster?.isActive(VERSION_5) === true;
+    const mayList = request.listTargets === true && this.options.view().cluster?.has(FEATURES.spreadReads) === true;
     const targets = mayList ? this.spreading.targetsFor(caller, stream) : undefined;
     const snapshot =
       snapshotKey === ''

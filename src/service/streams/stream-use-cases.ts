@@ -1,4 +1,4 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
 import {
   checkSettingsChanges,
@@ -7,7 +7,7 @@ import {
   type Validation,
   type ValidationChanges,
 } from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import { type NamespaceCount, retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../auth/authorize.js';
@@ -92,8 +92,8 @@ export class StreamUseCases {
       checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
       if (validation?.schemas?.length) {
         const { cluster } = catalogue;
-        if (!cluster.isActive(VERSION_4) && (await stream.checks.needVersion4(validation)))
-          await cluster.requireVersion(VERSION_4, 'this schema');
+        if (!cluster.has(FEATURES.extendedSchemas) && (await stream.checks.needVersion4(validation)))
+          await cluster.requireFeature(FEATURES.extendedSchemas);
       }
       await stream.changeSettings(changes, validation);
       return await infoOf(catalogue, stream);

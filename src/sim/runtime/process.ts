@@ -9,6 +9,7 @@ import {
 import { type Cluster, type MemberReport, Replication, type ReplicationOptions } from '../../cluster/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { forwardedBatchOf } from '../../machine/stream/index.js';
+import { ActiveVersion } from '../../operations/index.js';
 import { mayReceive, maySend } from '../../peer/index.js';
 import type { Message } from '../../raft/index.js';
 import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.js';
@@ -195,7 +196,7 @@ export class Process {
       storage,
       transport: this.transport(),
       clock: this.clock,
-      activeVersion: { current: this.host.identity.versions.highest },
+      activeVersion: new ActiveVersion(this.host.identity.versions.highest),
       onFatal: (error) => this.fail(error),
     });
     this.replication = replication;

@@ -1,6 +1,13 @@
 import { join } from 'node:path';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.js';
+import { LIMITS } from '../../base/index.js';
+import {
+  type Disk,
+  FileError,
+  listIfPresent,
+  readSlots,
+  rethrowEnvironmentFailure,
+  unlessDataLoss,
+} from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 import { describeOutdated } from './boot-stamps.js';
 import { readKnownMembers } from './known-members.js';
@@ -27,7 +34,7 @@ export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDis
   if (older === undefined) return found;
   const known = await unlessDataLoss(readKnownMembers(disk, nodePath));
   if (known !== undefined && (known.clusterId !== found.clusterId || known.self.instance !== found.instance))
-    throw new FlotillaError('DATA_LOSS', `${identityPath(nodePath)} is ${older}`);
+    throw new FileError('DATA_LOSS', identityPath(nodePath), `is ${older}`);
   const { trackedBoot: _, expectedFiles: __, ...untracked } = found;
   // The boots that the outdated copy lacks get new random ids, so that peers still detect the rollback.
   let identity = { ...untracked, bootCounter: Math.max(found.bootCounter, lastBoot - LIMITS.bootsRemembered) };

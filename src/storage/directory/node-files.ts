@@ -2,7 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
 import { NodeKey } from '../../wire/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
+import {
+  type Disk,
+  FileError,
+  NEWEST_GUARD_FORMAT,
+  readCheckedFile,
+  replaceCheckedFile,
+  unlessDataLoss,
+} from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
@@ -116,9 +123,10 @@ export async function readPlan(disk: Disk, nodePath: string): Promise<NewCluster
   // plan again could split a cluster that has grown since.
   const { bootCounter = 0 } = (await unlessDataLoss(readIdentity(nodePath, disk))) ?? {};
   if (bootCounter <= plan.boot) return plan;
-  throw new FlotillaError(
+  throw new FileError(
     'DATA_LOSS',
-    `${planPath(nodePath)} is an outdated copy: the node has started since that recovery or repair. ` +
+    planPath(nodePath),
+    'is an outdated copy: the node has started since that recovery or repair. ' +
       'Delete the file, unless a later recovery or repair was interrupted',
   );
 }
@@ -128,9 +136,11 @@ async function readPlanFile(disk: Disk, nodePath: string): Promise<NewClusterPla
     return await readCheckedFile<NewClusterPlan>(disk, planPath(nodePath));
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
-    throw new FlotillaError(
+    const path = planPath(nodePath);
+    throw new FileError(
       'DATA_LOSS',
-      `${error.message}: it contained this node's recovery plan; ` +
+      path,
+      `${FileError.problemOf(error, path)}: it contained this node's recovery plan; ` +
         'put the file back, recover another survivor, or restore a backup with "flotilla restore"',
       { cause: error },
     );

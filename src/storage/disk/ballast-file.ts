@@ -5,8 +5,9 @@ import { Semaphore, SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { type DiskSpace, diskSpaceOf } from '../../platform/index.js';
 import { systemClock } from '../../raft-group/index.js';
-import { lacksDescriptors, retrying } from './budgeted-disk.js';
-import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
+import { retrying } from './budgeted-disk.js';
+import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, systemCodeOf } from './disk.js';
+import { isDiskFull, lacksDescriptors } from './failure-texts.js';
 
 /*
  * Opening a LevelDB converts its write-ahead log into a table of about the same size before deleting the log. A node

@@ -2,6 +2,7 @@ import { Semaphore } from '../../async/index.js';
 import { type DescriptorBudget, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { type Clock, systemClock } from '../../raft-group/index.js';
 import type { Disk, DiskBudget } from './disk.js';
+import { lacksDescriptors } from './failure-texts.js';
 import { HandlePool } from './handle-pool.js';
 
 /** The maximum number of concurrent operations that hold a descriptor briefly. They use the reserved descriptors. */
@@ -69,9 +70,4 @@ export async function retrying<Result>(clock: Clock, run: (isRetry: boolean) => 
     }
     await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
   }
-}
-
-/** Recognizes EMFILE and ENFILE by their text, because LevelDB reports no error numbers. */
-export function lacksDescriptors(error: unknown): boolean {
-  return /too many open files|file table overflow|no file descriptors available/i.test(messageOf(error));
 }

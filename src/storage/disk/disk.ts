@@ -1,4 +1,3 @@
-import { isError } from '../../base/index.js';
 import { systemCodeOf } from '../../platform/index.js';
 import type { HandlePool } from './handle-pool.js';
 
@@ -132,21 +131,3 @@ export interface DiskDatabase {
 }
 
 export { systemCodeOf };
-
-const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** The messages that LevelDB uses for a full disk or an exhausted quota on Linux, macOS and Windows. */
-const DISK_FULL_MESSAGES = [
-  'No space left on device',
-  'Disk quota exceeded',
-  'Disc quota exceeded',
-  'not enough space on the disk',
-];
-
-/** Whether an operation failed because the disk is full or the user's quota is exhausted. */
-export function isDiskFull(error: unknown): boolean {
-  for (let cause = error; isError(cause); cause = cause.cause) {
-    const { message } = cause;
-    if (FULL_CODES.has(systemCodeOf(cause)) || DISK_FULL_MESSAGES.some((words) => message.includes(words))) return true;
-  }
-  return false;
-}

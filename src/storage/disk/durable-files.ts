@@ -2,6 +2,7 @@ import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError } from '../../base/index.js';
 import type { Disk } from './disk.js';
+import { FileError } from './file-error.js';
 
 /** Marks directories that are being deleted. Startup removes any that a crash left behind. */
 const REMOVED_PREFIX = 'removed-';
@@ -82,9 +83,10 @@ export function requireKnownFormat(
 ): void {
   if (format >= STORED_FORMAT && format <= newest) return;
   const known = newest === STORED_FORMAT ? `format ${newest}` : `formats ${STORED_FORMAT} to ${newest}`;
-  throw new FlotillaError(
+  throw new FileError(
     'FOREIGN_NODE',
-    `${path} has format ${format}; this version reads ${known}: use the Flotilla that wrote it, or a newer one`,
+    path,
+    `has format ${format}; this version reads ${known}: use the Flotilla that wrote it, or a newer one`,
   );
 }
 
@@ -119,7 +121,7 @@ export async function readCheckedFileAndRest<Content>(
   const bytes = await disk.readFile(path);
   if (bytes === undefined) return undefined;
   const found = decodeChecked<Content>(bytes);
-  if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is corrupt: checksum mismatch`);
+  if (found === undefined) throw new FileError('DATA_LOSS', path, 'is corrupt: checksum mismatch');
   requireKnownFormat(path, found.content, newestFormat);
   return { content: found.content, rest: bytes.subarray(found.end) };
 }

@@ -1,6 +1,6 @@
 import { type ErrorCode, FlotillaError, isError, messageOf } from '../../base/index.js';
-import { lacksDescriptors } from './budgeted-disk.js';
-import { type Disk, isDiskFull, systemCodeOf } from './disk.js';
+import { type Disk, systemCodeOf } from './disk.js';
+import { isDiskFull, isLevelFileFault, lacksDescriptors, lacksMemory } from './failure-texts.js';
 
 /** A problem with the host prevented a check, so the state of the data is unknown. */
 export class EnvironmentFailure extends FlotillaError {
@@ -14,13 +14,6 @@ export class EnvironmentFailure extends FlotillaError {
 
 /** System errors that describe a file itself: it is missing, of the wrong type, or on an unreadable sector. */
 const FILE_FAULTS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EIO', 'EBADMSG', 'EUCLEAN'];
-/**
- * Matches the errors of `FILE_FAULTS` in LevelDB's messages. LevelDB reports a read past the end of a table as an
- * invalid argument.
- */
-const LEVEL_FILE_FAULTS =
-  /No such file|Not a directory|Is a directory|Input\/output error|Invalid argument|cannot find the (file|path)/;
-const OUT_OF_MEMORY = /allocation failed|failed to allocate|cannot allocate memory|not enough memory|out of memory/i;
 
 /** Whether an error or one of its causes comes from the host, such as a lack of space, descriptors or permission. */
 export function isEnvironmentFailure(error: unknown): boolean {
@@ -29,8 +22,8 @@ export function isEnvironmentFailure(error: unknown): boolean {
     if (cause instanceof FlotillaError) continue;
     const code = systemCodeOf(cause) ?? '';
     if (/^E[A-Z]+$/.test(code) && !FILE_FAULTS.includes(code)) return true;
-    if (code === 'LEVEL_IO_ERROR' && !LEVEL_FILE_FAULTS.test(cause.message)) return true;
-    if (OUT_OF_MEMORY.test(cause.message)) return true;
+    if (code === 'LEVEL_IO_ERROR' && !isLevelFileFault(cause)) return true;
+    if (lacksMemory(cause)) return true;
   }
   return false;
 }
@@ -59,5 +52,5 @@ function rootOf(error: unknown): unknown {
 function codeOf(cause: unknown): ErrorCode {
   if (isDiskFull(cause)) return 'DISK_NEARLY_FULL';
   const root = rootOf(cause);
-  return lacksDescriptors(root) || OUT_OF_MEMORY.test(messageOf(root)) ? 'LIMIT_REACHED' : 'INVALID_ARGUMENT';
+  return lacksDescriptors(root) || lacksMemory(root) ? 'LIMIT_REACHED' : 'INVALID_ARGUMENT';
 }

@@ -1,6 +1,7 @@
-import { assert, FlotillaError, present } from '../../base/index.js';
+import { assert, present } from '../../base/index.js';
 import type { Disk, DiskFile } from './disk.js';
 import { decodeChecked, encodeChecked, replaceFile, requireKnownFormat } from './durable-files.js';
+import { FileError } from './file-error.js';
 import { decodeLegacySlot } from './legacy-slot.js';
 import { isStoredAs, unlessCorrupt } from './scrubbing.js';
 
@@ -62,8 +63,7 @@ export class TwoSlotFile<Content> {
     try {
       const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
-      if (newest === undefined)
-        throw new FlotillaError('DATA_LOSS', `${path} is corrupt: neither of its two slots is valid`);
+      if (newest === undefined) throw new FileError('DATA_LOSS', path, 'is corrupt: neither of its two slots is valid');
       const slots = new TwoSlotFile(disk, path, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
       slots.opened = file;
       // The newest slot must be durable before the other is overwritten. After a failed fsync, Linux marks the pages
@@ -194,7 +194,7 @@ export async function readSlots<Content>(disk: Disk, path: string): Promise<Slot
 
 async function openExisting(disk: Disk, path: string): Promise<DiskFile> {
   const found = await disk.openFile(path);
-  if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+  if (found === undefined) throw new FileError('DATA_LOSS', path, 'is missing');
   return found;
 }
 

@@ -7,6 +7,7 @@ import {
   type DatabaseEntry,
   type DatabaseOptions,
   type DiskDatabase,
+  isLevelFileMissing,
   logSizesIn,
   pooledReads,
   rethrowEnvironmentFailure,
@@ -225,10 +226,8 @@ async function openLevel(
 function openFailure(path: string, error: unknown): unknown {
   const cause = isError(error) && error.cause !== undefined ? error.cause : error;
   const code = isError(cause) && 'code' in cause ? cause.code : undefined;
-  const words = messageOf(cause);
-  const missing = /does not exist|no such file|cannot find the (file|path)/i.test(words);
-  if (code !== 'LEVEL_CORRUPTION' && !missing) return cause;
-  return new FlotillaError('DATA_LOSS', `${path} can't be opened: ${words}`, { cause });
+  if (code !== 'LEVEL_CORRUPTION' && !isLevelFileMissing(cause)) return cause;
+  return new FlotillaError('DATA_LOSS', `${path} can't be opened: ${messageOf(cause)}`, { cause });
 }
 
 /**

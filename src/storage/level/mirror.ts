@@ -2,7 +2,13 @@ import { copyFile, mkdir, open, readdir, readFile, stat } from 'node:fs/promises
 import { join, resolve } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import { linkOrCopy, removePath } from '../../platform/index.js';
-import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDataLoss } from '../disk/index.js';
+import {
+  EnvironmentFailure,
+  isEnvironmentFailure,
+  messageForOriginal,
+  systemCodeOf,
+  unlessDataLoss,
+} from '../disk/index.js';
 import { liveTables } from './manifest.js';
 
 /**
@@ -39,7 +45,7 @@ export function withOriginalPath(error: unknown, view: string, path: string): Fl
   if (isEnvironmentFailure(error) || !(isCorrupt || error instanceof FlotillaError))
     return copyFailure(error, view, path);
   const code = error instanceof FlotillaError ? error.code : 'DATA_LOSS';
-  return new FlotillaError(code, messageOf(error).replaceAll(view, path), { cause: error });
+  return new FlotillaError(code, messageForOriginal(error, view, path), { cause: error });
 }
 
 function copyFailure(error: unknown, view: string, path: string): EnvironmentFailure {

@@ -4,7 +4,7 @@ import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.js';
-import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
+import { type Disk, type DiskFile, FileError, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
 
@@ -181,22 +181,23 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
   const content = stored ?? new Uint8Array(0);
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
   if (marker === undefined && content.byteLength > 0)
-    throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or corrupt: the journal may have lost its end`);
+    throw new FileError('DATA_LOSS', markerPath, 'is missing or corrupt: the journal may have lost its end');
   const isExpected = boots?.expectedFiles?.includes(JOURNAL_FILE) === true;
   const wasInUse = isExpected || (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined;
   if ((marker === undefined && wasInUse) || (stored === undefined && isExpected))
-    throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
+    throw new FileError('DATA_LOSS', path, 'is missing, but it was in use when the node stopped');
   const found = new Map<GroupId, LogRecord[]>();
   // The removal of the marker is not fsynced, so a marker with length 0 can survive later restarts.
   if (marker === undefined || (marker.bytes === 0 && content.byteLength === 0 && !wasInUse)) return found;
   const older = describeOutdatedJournal(marker, boots);
-  if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath} is ${older}`);
+  if (older !== undefined) throw new FileError('DATA_LOSS', markerPath, `is ${older}`);
   if (frameAt(content, 0) !== undefined && !hasSaltOf(marker, content, 0)) {
     // A rewind was interrupted. It resets the marker first, and only after every record is in its segment.
     if (marker.bytes === 0) return found;
-    throw new FlotillaError(
+    throw new FileError(
       'DATA_LOSS',
-      `${path} is not the journal that its marker describes: one of the two is an outdated copy`,
+      path,
+      'is not the journal that its marker describes: one of the two is an outdated copy',
     );
   }
   let offset = 0;
@@ -208,9 +209,10 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
     offset += FRAME_HEADER_BYTES + frame.byteLength;
   }
   if (offset >= marker.bytes) return found;
-  throw new FlotillaError(
+  throw new FileError(
     'DATA_LOSS',
-    `${path} is missing or corrupt from byte ${offset}; its marker records a size of ${marker.bytes} bytes`,
+    path,
+    `is missing or corrupt from byte ${offset}; its marker records a size of ${marker.bytes} bytes`,
   );
 }
 

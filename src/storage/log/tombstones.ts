@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { FlotillaError, type GroupId } from '../../base/index.js';
+import type { FlotillaError, GroupId } from '../../base/index.js';
 import { type HardState, isBehind, type LastEntry } from '../../raft/index.js';
 import { areStampsRequired, type Boots, describeOutdated, ExpectedFiles, groupIdsAmong } from '../directory/index.js';
-import { type Disk, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import { type Disk, FileError, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
 
 const SUFFIX = '.tombstone';
 
@@ -48,7 +48,7 @@ export class Tombstones {
         const tombstone = await readCheckedFile<Tombstone>(this.disk, this.pathOf(group));
         if (tombstone === undefined) continue;
         const older = areStampsRequired(this.boots) && describeOutdated(tombstone.boot ?? 0, this.boots?.stampedBoot);
-        if (older) throw new FlotillaError('DATA_LOSS', `${this.pathOf(group)} is ${older}`);
+        if (older) throw new FileError('DATA_LOSS', this.pathOf(group), `is ${older}`);
         this.known.set(group, tombstone);
       } catch (error) {
         if (corrupt === undefined || !isDataLoss(error)) throw error;

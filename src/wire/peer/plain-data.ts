@@ -1,5 +1,6 @@
 import { deserialize, serialize } from 'node:v8';
-import { invalidArgument, VERSION_5 } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
+import { FEATURES, versionHas } from '../../operations/index.js';
 import { packTagged, unpackTagged } from './tagged-values.js';
 
 /**
@@ -13,7 +14,7 @@ export type PlainEncoding = 'tagged' | 'v8';
 const V8_HEADER = 0xff;
 
 export function plainEncodingFor(activeVersion: number): PlainEncoding {
-  return activeVersion >= VERSION_5 ? 'tagged' : 'v8';
+  return versionHas(activeVersion, FEATURES.taggedEncoding) ? 'tagged' : 'v8';
 }
 
 export function plainEncodingOf(bytes: Uint8Array): PlainEncoding {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { ballastedDisk, bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
-import { isDiskFull } from '../../../src/storage/disk/disk.js';
+import { isDiskFull } from '../../../src/storage/disk/failure-texts.js';
 import { BallastFile } from '../../../src/storage/index.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { scratchDirectory } from '../fixture.js';

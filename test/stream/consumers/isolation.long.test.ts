@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { ActiveVersion } from '../../../src/operations/index.js';
 import { SkipCount } from '../../../src/stream/consumers/skip-count.js';
 import type { Delivery, WebhookTransport } from '../../../src/stream/index.js';
 import { RequestSlots } from '../../../src/webhook/request-slots.js';
@@ -48,7 +49,7 @@ test('events of a stuck namespace that retention removes are estimated if counti
 
 test('no namespace is deferred before version 4 is active', async () => {
   const group = await TestGroup.create();
-  Object.assign(group.stream.consumers['options'], { activeVersion: { current: 1 } });
+  Object.assign(group.stream.consumers['options'], { activeVersion: new ActiveVersion(1) });
   limitMemory(group);
   await group.append([...new Array(1000).fill('/stuck'), '/job']);
   assert.deepEqual([await group.work(await group.join(), isStuck), group.state.deferred], [[], undefined]);

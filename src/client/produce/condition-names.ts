@@ -1,0 +1,75 @@
+import { TermNames } from '../../event/index.js';
+
+/** An option that is a single string, and so stands for every term made from it. */
+class StringNames extends TermNames {
+  override list(): string {
+    return this.field;
+  }
+
+  override entry(): string {
+    return this.field;
+  }
+}
+
+/** A query item, whose keys may be singular and whose values may be single strings: `expectNone[1].glob`. */
+class ItemNames extends TermNames {
+  private readonly given: object;
+
+  constructor(field: string, given: object) {
+    super(field);
+    this.given = given;
+  }
+
+  override list(key: string): string {
+    return super.list(this.givenKey(key));
+  }
+
+  override entry(key: string, at: number): string {
+    return Array.isArray(Reflect.get(this.given, this.givenKey(key))) ? super.entry(key, at) : this.list(key);
+  }
+
+  private givenKey(plural: string): string {
+    return plural in this.given ? plural : plural.slice(0, -1);
+  }
+}
+
+/** `expectNone`, which is a glob, a query item or an array of them. */
+class ExpectNoneNames extends TermNames {
+  private readonly given: unknown;
+
+  constructor(given: unknown) {
+    super('expectNone');
+    this.given = given;
+  }
+
+  override list(): string {
+    return this.field;
+  }
+
+  override entry(key: string, at: number): string {
+    return Array.isArray(this.given) ? super.entry(key, at) : this.field;
+  }
+
+  override item(at: number): TermNames {
+    const item: unknown = Array.isArray(this.given) ? this.given[at] : this.given;
+    const field = this.entry('anyOf', at);
+    return typeof item === 'object' && item !== null ? new ItemNames(field, item) : new StringNames(field);
+  }
+}
+
+const EXPECT_LAST = new StringNames('expectLast.namespace');
+
+/** Names an append's conditions after the options that they came from. The one from `expectNone` must be the first. */
+export class ConditionNames extends TermNames {
+  private readonly expectNone: unknown;
+
+  constructor(expectNone: unknown) {
+    // Only `expectLast` can make the list too long.
+    super('expectLast');
+    this.expectNone = expectNone;
+  }
+
+  override item(at: number): TermNames {
+    return at === 0 && this.expectNone !== undefined ? new ExpectNoneNames(this.expectNone) : EXPECT_LAST;
+  }
+}

@@ -1,0 +1,158 @@
+import { namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6 } from '../base/index.js';
+import {
+  type ConditionTerms,
+  conditionNeedsVersion5,
+  hasTags,
+  needsVersion5,
+  type QueryTerms,
+} from '../event/index.js';
+
+/** Something that older nodes lack, or would silently ignore. */
+export interface Feature {
+  /** The cluster version that added it. */
+  readonly version: number;
+  /** Its name in the UPGRADE_NEEDED message. */
+  readonly name: string;
+  /** Whether a request uses the feature, if its operation lists it in `requires`. Default: every request does. */
+  readonly usedBy?: (request: never) => boolean;
+}
+
+/** The parts of an append that can use a feature. Each key is required, so that no caller can forget a new one. */
+export interface VersionedAppend {
+  readonly body: { readonly body: Uint8Array };
+  /** The key, or its hash. */
+  readonly idempotencyKey: string | object | undefined;
+  readonly conditions: readonly ConditionTerms[] | undefined;
+}
+
+interface WebhookRequest {
+  readonly settings: { readonly headers?: object | undefined; readonly uniqueIds?: boolean | undefined };
+}
+
+interface FilteredRequest {
+  readonly filter?: QueryTerms | undefined;
+  readonly settings?: { readonly filter?: QueryTerms | undefined } | undefined;
+  readonly snapshotKey?: string | undefined;
+}
+
+interface AccountRequest {
+  readonly permissions: readonly Permission[];
+}
+
+/** Everything that waits for a cluster version (ADR 13). */
+export const FEATURES = {
+  // Release 0.2.0
+  compression: { version: VERSION_4, name: 'a compressed batch' },
+  /** An older leader would ignore `copyIds` and unpark every event. */
+  copyIds: {
+    version: VERSION_4,
+    name: 'selecting parked events by id',
+    usedBy: ({ copyIds }: { readonly copyIds?: readonly string[] }) => copyIds !== undefined,
+  },
+  deferredKeys: { version: VERSION_4, name: 'deferring a blocked ordering key' },
+  /** A schema that the validator of earlier releases does not support. */
+  extendedSchemas: { version: VERSION_4, name: 'this schema' },
+  groupPausing: { version: VERSION_4, name: 'pausing a consumer group' },
+  /** An older member would ignore the restriction. */
+  groupPermissions: {
+    version: VERSION_4,
+    name: 'limiting a permission to consumer groups',
+    usedBy: ({ permissions }: AccountRequest) => permissions.some(namesGroups),
+  },
+  latest: {
+    version: VERSION_4,
+    name: 'latest',
+    usedBy: ({ latest }: { readonly latest?: boolean }) => latest === true,
+  },
+  memberKeys: { version: VERSION_4, name: "recording a member's key" },
+  projections: { version: VERSION_4, name: 'a projection' },
+  replicaIds: { version: VERSION_4, name: 'replacing a single replica' },
+  scheduling: { version: VERSION_4, name: 'scheduled delivery' },
+  snapshots: { version: VERSION_4, name: 'an aggregate snapshot' },
+  uniqueWebhookIds: {
+    version: VERSION_4,
+    name: 'a unique webhook id',
+    usedBy: ({ settings }: WebhookRequest) => settings.uniqueIds === true,
+  },
+  webhookHeaders: {
+    version: VERSION_4,
+    name: 'a custom webhook header',
+    usedBy: ({ settings: { headers = {} } }: WebhookRequest) => Object.keys(headers).length > 0,
+  },
+
+  // Release 0.3.0
+  conditionQueries: {
+    version: VERSION_5,
+    name: 'a condition with a query',
+    usedBy: ({ conditions = [] }: VersionedAppend) => conditions.some(conditionNeedsVersion5),
+  },
+  erasePermission: {
+    version: VERSION_5,
+    name: 'the erase permission',
+    usedBy: ({ permissions }: AccountRequest) =>
+      permissions.some(({ actions }) => actions.some((action) => action.toLowerCase() === 'erase')),
+  },
+  erasure: { version: VERSION_5, name: 'erasure' },
+  filterOrigins: { version: VERSION_5, name: "recording the scope of a filter's author" },
+  growingGroups: { version: VERSION_5, name: 'a filter with templates' },
+  growingProjections: {
+    version: VERSION_5,
+    name: 'a projection with growFilter',
+    usedBy: ({ growFilter }: { readonly growFilter?: boolean }) => growFilter === true,
+  },
+  idempotencyKeys: {
+    version: VERSION_5,
+    name: 'an idempotency key',
+    usedBy: ({ idempotencyKey }: Pick<VersionedAppend, 'idempotencyKey'>) => idempotencyKey !== undefined,
+  },
+  jobs: { version: VERSION_5, name: 'managing the jobs of a consumer group' },
+  orderingKeys: {
+    version: VERSION_5,
+    name: 'an ordering key',
+    usedBy: ({ settings }: { readonly settings?: { readonly orderBy?: readonly unknown[] | undefined } }) =>
+      Boolean(settings?.orderBy?.length),
+  },
+  projectionFilterChanges: { version: VERSION_5, name: "changing a projection's filter" },
+  projectionSkips: { version: VERSION_5, name: "skipping a projection's event" },
+  projectionTracking: { version: VERSION_5, name: "tracking a projection's owner and health" },
+  queries: {
+    version: VERSION_5,
+    name: 'a filter with tags, anyOf, subtrees or templates',
+    usedBy: ({ filter, settings, snapshotKey }: FilteredRequest) =>
+      needsVersion5(filter ?? settings?.filter ?? {}) || Boolean(snapshotKey && filter?.types?.length),
+  },
+  scheduleStates: { version: VERSION_5, name: 'the state of a scheduled event' },
+  snapshotAccounts: { version: VERSION_5, name: "recording a snapshot's account" },
+  snapshotDiscarding: { version: VERSION_5, name: 'discarding snapshots' },
+  spreadReads: { version: VERSION_5, name: 'spreading reads over replicas' },
+  taggedEncoding: { version: VERSION_5, name: 'the tagged encoding of forwarded calls' },
+  tags: {
+    version: VERSION_5,
+    name: 'an event with tags',
+    usedBy: ({ body }: Partial<VersionedAppend>) => body !== undefined && hasTags(body.body),
+  },
+  /** A webhook records the accounts that created and changed it. */
+  webhookAccounts: {
+    version: VERSION_5,
+    name: 'pausing the webhooks of an account',
+    usedBy: ({ pauseWebhooks }: { readonly pauseWebhooks?: boolean }) => pauseWebhooks === true,
+  },
+
+  // Release 0.4.0
+  copyDetection: { version: VERSION_6, name: "detecting a copy of a peer's directory" },
+  erasureLimit: {
+    version: VERSION_6,
+    name: 'an erasure with maxEvents',
+    usedBy: ({ maxEvents }: { readonly maxEvents?: number | undefined }) => maxEvents !== undefined,
+  },
+  expectedFiles: { version: VERSION_6, name: "listing a node's files in its identity" },
+  filterGrowthFlag: { version: VERSION_6, name: 'recording whether a filter may grow' },
+  retentionPreview: { version: VERSION_6, name: 'a dry run of a retention change' },
+  securedMarker: { version: VERSION_6, name: 'marking a data directory as secured' },
+  utf8KeyHeaders: { version: VERSION_6, name: 'reading an Idempotency-Key header as UTF-8' },
+} as const satisfies Record<string, Feature>;
+
+/** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */
+export function versionHas(version: number, feature: Feature): boolean {
+  return version >= feature.version;
+}
