@@ -1,29 +1,45 @@
 /**
  * Compares Flotilla with a PostgreSQL table on the work of an event-sourced service. It alternates between the two,
- * prints one JSON line per run, and ends with tables of the medians. Run it with --help for its options.
+ * prints one JSON line per run, and ends with tables of the medians.
+ *
+ * The scenarios are:
+ * - standard: gets, loads, commands, claims of new names, cached commands, 16 clients, contention, and a restart
+ * - writer: loads while another client appends in bulk
+ * - tags: events with two tags, on Flotilla only
+ * - large: loads of a large log that is not in the page cache, memory, and a restart
  */
-import { parseArgs } from 'node:util';
+import { SECOND_PORT_OFFSET } from '../harness/cluster.js';
+import { median, print } from '../harness/figures.js';
+import {
+  choice,
+  choices,
+  count,
+  defineBenchmark,
+  path,
+  type Settings,
+  seconds,
+  UsageError,
+} from '../harness/options.js';
 import { drawChart } from './chart.js';
 import { startFlotilla } from './flotilla-store.js';
 import { startPostgres } from './postgres-store.js';
 import { BATCH_EVENTS, type Figures, Run, type Sizes } from './scenarios.js';
 import type { Store } from './store.js';
 
-const USAGE = `Usage: POSTGRES_BIN=DIR node --import tsx bench/postgres/compare.ts [SCENARIO...] [OPTION...]
+const SIDES = ['flotilla', 'postgres'] as const;
+const OPTIONS = {
+  scenarios: choices('what to measure', ['standard', 'writer', 'tags', 'large'], ['standard', 'writer', 'tags']),
+  only: choice('measure one store', SIDES),
+  rounds: count('runs on each store', 3),
+  events: count('events in the log', 1_000_000, BATCH_EVENTS),
+  largeEvents: count('events in the large scenario', 10_000_000, BATCH_EVENTS),
+  seconds: seconds('the duration of a measurement', 3),
+  warmUp: seconds('seconds of warm-up before it', 5),
+  pause: seconds('seconds to wait after the import', 3),
+  chart: path('an SVG file for a chart of the ratios'),
+};
 
-Scenarios (default: standard writer tags)
-  standard  gets, loads, commands, claims of new names, cached commands, 16 clients, contention, and a restart
-  writer    loads while another client appends in bulk
-  tags      events with two tags, on Flotilla only
-  large     loads of a large log that is not in the page cache, memory, and a restart
-
-Options
-  --rounds 3  --events 1000000  --large-events 10000000  --seconds 3  --warm-up 5  --pause 3  --port 7200
-  --only flotilla|postgres  --chart FILE.svg`;
-
-const SCENARIOS = ['standard', 'writer', 'tags', 'large'] as const;
-type Scenario = (typeof SCENARIOS)[number];
-type Side = 'flotilla' | 'postgres';
+type Side = (typeof SIDES)[number];
 type Round = Record<Side, Figures>;
 
 /** Maps a figure to the baseline figure of the same round that it is also compared with. */
@@ -39,39 +55,39 @@ const BASELINES: Readonly<Record<string, string>> = {
   'commands after a start: latency ms': 'commands: latency ms',
 };
 
-const text = (value: number) => ({ type: 'string', default: String(value) }) as const;
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    rounds: text(3),
-    events: text(1_000_000),
-    'large-events': text(10_000_000),
-    seconds: text(3),
-    'warm-up': text(5),
-    pause: text(3),
-    port: text(7200),
-    only: { type: 'string' },
-    chart: { type: 'string' },
-    help: { type: 'boolean' },
-  },
-});
+export const benchmark = defineBenchmark('Loads and commands against the PostgreSQL in POSTGRES_BIN', OPTIONS, compare);
 
-function fail(problem: string): never {
-  console.error(`${problem}\n\n${USAGE}`);
-  process.exit(2);
-}
+async function compare(settings: Settings<typeof OPTIONS>): Promise<void> {
+  const { scenarios, only, chart } = settings;
+  const sides = SIDES.filter((side) => side === (only ?? side));
+  const bin = process.env['POSTGRES_BIN'] ?? '';
+  if (bin === '' && sides.includes('postgres'))
+    throw new UsageError("POSTGRES_BIN: set it to the directory of PostgreSQL's programs, or use --only flotilla");
+  if (chart !== undefined && (sides.length < 2 || !scenarios.includes('standard')))
+    throw new UsageError('--chart: needs the standard scenario on both stores');
+  const sizes: Sizes = { ...settings, warmUpSeconds: settings.warmUp, pauseSeconds: settings.pause };
+  const start = (side: Side): Promise<Store> =>
+    side === 'flotilla'
+      ? startFlotilla(settings, BATCH_EVENTS)
+      : startPostgres(bin, settings.port + SECOND_PORT_OFFSET);
 
-function numberOf(option: Exclude<keyof typeof values, 'only' | 'chart' | 'help'>, multipleOf?: number): number {
-  const value = Number(values[option]);
-  if (!(value > 0)) fail(`--${option}: must be a positive number`);
-  if (multipleOf !== undefined && value % multipleOf !== 0) fail(`--${option}: must be a multiple of ${multipleOf}`);
-  return value;
-}
-
-function median(numbers: readonly number[]): number {
-  const sorted = numbers.toSorted((left, right) => left - right);
-  const middle = (sorted.length - 1) / 2;
-  return ((sorted[Math.floor(middle)] ?? Number.NaN) + (sorted[Math.ceil(middle)] ?? Number.NaN)) / 2;
+  const rounds: Round[] = Array.from({ length: settings.rounds }, () => ({ flotilla: {}, postgres: {} }));
+  for (const [at, round] of rounds.entries()) {
+    for (const scenario of scenarios) {
+      for (const side of sides.filter((each) => scenario !== 'tags' || each === 'flotilla')) {
+        await using store = await start(side);
+        const run = new Run(store, sizes);
+        await run[scenario]();
+        Object.assign(round[side], run.figures);
+        print({ round: at + 1, store: store.version, scenario, ...run.figures });
+      }
+    }
+  }
+  printTables(rounds);
+  if (chart !== undefined)
+    await drawChart(chart, (name) =>
+      median(rounds.map(({ flotilla, postgres }) => (flotilla[name] ?? Number.NaN) / (postgres[name] ?? Number.NaN))),
+    );
 }
 
 function printTables(rounds: readonly Round[]): void {
@@ -95,45 +111,3 @@ function printTables(rounds: readonly Round[]): void {
       console.log(`| ${name} | ${baseline} | ${relative('flotilla')} | ${relative('postgres')} |`);
   }
 }
-
-if (values.help) {
-  console.log(USAGE);
-  process.exit(0);
-}
-const scenarios = (positionals.length > 0 ? positionals : SCENARIOS.slice(0, -1)).map(
-  (name): Scenario => SCENARIOS.find((each) => each === name) ?? fail(`unknown scenario ${name}`),
-);
-const sides = (['flotilla', 'postgres'] as const).filter((side) => side === (values.only ?? side));
-if (sides.length === 0) fail('--only: must be flotilla or postgres');
-const bin = process.env['POSTGRES_BIN'] ?? '';
-if (bin === '' && sides.includes('postgres')) fail("POSTGRES_BIN: set it to the directory of PostgreSQL's programs");
-if (values.chart !== undefined && (sides.length < 2 || !scenarios.includes('standard')))
-  fail('--chart: needs the standard scenario on both stores');
-const port = numberOf('port', 1);
-const sizes: Sizes = {
-  events: numberOf('events', BATCH_EVENTS),
-  largeEvents: numberOf('large-events', BATCH_EVENTS),
-  seconds: numberOf('seconds'),
-  warmUpSeconds: numberOf('warm-up'),
-  pauseSeconds: numberOf('pause'),
-};
-const start = (side: Side): Promise<Store> =>
-  side === 'flotilla' ? startFlotilla(port, BATCH_EVENTS) : startPostgres(bin, port + 10);
-
-const rounds: Round[] = Array.from({ length: numberOf('rounds', 1) }, () => ({ flotilla: {}, postgres: {} }));
-for (const [at, round] of rounds.entries()) {
-  for (const scenario of scenarios) {
-    for (const side of sides.filter((each) => scenario !== 'tags' || each === 'flotilla')) {
-      await using store = await start(side);
-      const run = new Run(store, sizes);
-      await run[scenario]();
-      Object.assign(round[side], run.figures);
-      console.log(JSON.stringify({ round: at + 1, store: store.version, scenario, ...run.figures }));
-    }
-  }
-}
-printTables(rounds);
-if (values.chart !== undefined)
-  await drawChart(values.chart, (name) =>
-    median(rounds.map(({ flotilla, postgres }) => (flotilla[name] ?? Number.NaN) / (postgres[name] ?? Number.NaN))),
-  );

@@ -1,9 +1,9 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Event, FlotillaClient } from '../../src/client/index.js';
-import { startCluster } from '../cluster.mjs';
+import { type ClusterOptions, startCluster } from '../harness/cluster.js';
 import { type Deposit, deposit, randomText, type Session, type Store } from './store.js';
 
 const require = createRequire(import.meta.url);
@@ -15,16 +15,15 @@ interface Filled {
   readonly actor: number;
 }
 
-export async function startFlotilla(portBase: number, batchEvents: number): Promise<Store> {
+export async function startFlotilla(options: ClusterOptions, batchEvents: number): Promise<Store> {
   // The built client is what applications run.
-  const built: { FlotillaClient: typeof FlotillaClient } = require('../../dist/client.cjs');
-  const cluster = await startCluster({ portBase });
-  const positions = cluster.hosts.map((_, position) => position);
+  const built: { FlotillaClient: typeof FlotillaClient } = require(join(options.checkout, 'dist/client.cjs'));
+  const cluster = await startCluster(options);
   const clients: FlotillaClient[] = [];
   const filled: Filled[] = [];
   const closeClients = () => Promise.all(clients.splice(0).map((client) => client.close()));
   return {
-    version: `Flotilla ${require('../../package.json').version}`,
+    version: `Flotilla ${require(join(options.checkout, 'package.json')).version}`,
     connect({ caches }) {
       const cache = caches ? { aggregateCacheBytes: CACHE_BYTES } : {};
       const client = new built.FlotillaClient({ hosts: cluster.hosts, ...cache });
@@ -34,19 +33,18 @@ export async function startFlotilla(portBase: number, batchEvents: number): Prom
     optimize: async () => undefined,
     settle: () => untilMerged(cluster.directory),
     bytesPerReplica: async () => bytesIn(join(cluster.directory, 'node-1')),
-    peakMemoryBytes: () => Math.max(...cluster.children.map(({ pid }) => peakMemoryOf(pid))),
+    peakMiB: () => Math.max(...cluster.nodes.map((node) => node.peakMiB())),
     async restart(whileStopped) {
       await closeClients();
-      await Promise.all(positions.map((position) => cluster.kill(position, 'SIGTERM')));
+      await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')));
       whileStopped?.(cluster.directory);
       const startMs = performance.now();
-      for (const position of positions) cluster.restart(position);
-      await Promise.all(positions.map((position) => cluster.ready(position)));
+      await Promise.all(cluster.nodes.map((node) => node.restart()));
       return performance.now() - startMs;
     },
     async [Symbol.asyncDispose]() {
       await closeClients();
-      await cluster.stop();
+      await cluster[Symbol.asyncDispose]();
     },
   };
 }
@@ -87,8 +85,11 @@ function sessionOf(client: FlotillaClient, filled: Filled[], batchEvents: number
 
 /** Waits until no node has been writing an index run for three seconds. */
 async function untilMerged(directory: string): Promise<void> {
-  const isMerging = (node: number): boolean =>
-    readdirSync(join(directory, `node-${node}/groups/1/index`)).some((name) => name.endsWith('.tmp'));
+  const isMerging = (node: number): boolean => {
+    const index = join(directory, `node-${node}/groups/1/index`);
+    // A small index is still in memory.
+    return existsSync(index) && readdirSync(index).some((name) => name.endsWith('.tmp'));
+  };
   for (let idleChecks = 0; idleChecks < 12; idleChecks = [1, 2, 3].some(isMerging) ? 0 : idleChecks + 1)
     await sleep(250);
 }
@@ -100,8 +101,4 @@ function bytesIn(directory: string): number {
     (sum, name) => sum + 512 * (statSync(join(directory, name), { throwIfNoEntry: false })?.blocks ?? 0),
     0,
   );
-}
-
-function peakMemoryOf(pid: number | undefined): number {
-  return 1024 * Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
 }

@@ -22,6 +22,8 @@ export class PostgresCluster {
   /** PostgreSQL refuses to run as root. */
   private readonly owner = process.getuid?.() === 0 ? { uid: idOfNobody('-u'), gid: idOfNobody('-g') } : undefined;
   private readonly running: string[] = [];
+  /** pg_ctl detaches the servers, so they would outlive an interrupted benchmark. */
+  private readonly onExit = (): void => this.remove();
 
   constructor(bin: string, port: number) {
     if (!existsSync(join(bin, 'initdb'))) throw new Error(`${bin} has no initdb; check POSTGRES_BIN`);
@@ -29,6 +31,7 @@ export class PostgresCluster {
     this.port = port;
     this.directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-postgres-'));
     if (this.owner !== undefined) chownSync(this.directory, this.owner.uid, this.owner.gid);
+    process.once('exit', this.onExit);
   }
 
   get version(): string {
@@ -61,6 +64,7 @@ export class PostgresCluster {
   }
 
   remove(): void {
+    process.off('exit', this.onExit);
     this.stop('immediate');
     rmSync(this.directory, { recursive: true, force: true });
   }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { median, quantile } from '../harness/figures.js';
+import { afterSeconds, type Operation, repeat, repeatEach, times } from '../harness/load.js';
 import type { Row, Session, Store } from './store.js';
 
 export interface Sizes {
@@ -25,31 +27,10 @@ const CONTENDED_AGGREGATES = 200;
 const FIRST_SECONDS = 4;
 const MIB = 1024 * 1024;
 
-type Operation = () => Promise<unknown>;
-
 const below = (limit: number): number => Math.floor(Math.random() * limit);
-const times = <Item>(length: number, create: (at: number) => Item): Item[] =>
-  Array.from({ length }, (_, at) => create(at));
 /** Scrambles the names, so that their sort order is unrelated to their position in the log. */
 const nameOf = (number: number): string => (Math.imul(number + 1, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0');
 const account = (number: number): string => `/accounts/${nameOf(number)}`;
-
-/** Repeats each operation, with one call of each in flight. */
-async function repeat(operations: readonly Operation[], seconds: number) {
-  const latencies: number[] = [];
-  const startMs = performance.now();
-  const loop = async (operation: Operation): Promise<void> => {
-    for (let beforeMs = performance.now(); beforeMs < startMs + 1000 * seconds; beforeMs = performance.now()) {
-      await operation();
-      latencies.push(performance.now() - beforeMs);
-    }
-  };
-  await Promise.all(operations.map(loop));
-  const perSecond = (1000 * latencies.length) / (performance.now() - startMs);
-  const sorted = Float64Array.from(latencies).sort();
-  const quantile = (share: number): number => sorted[Math.floor(share * sorted.length)] ?? Number.NaN;
-  return { perSecond, medianMs: quantile(0.5), p99Ms: quantile(0.99) };
-}
 
 /** The measurements of one store, which starts empty. */
 export class Run {
@@ -86,18 +67,12 @@ export class Run {
     await this.fill(this.sizes.events);
     const writer = this.store.connect({ inFlight: 1 });
     const operation = this.loading(this.store.connect({ inFlight: IN_FLIGHT }));
-    await repeat(
-      times(4, () => operation),
-      this.sizes.warmUpSeconds,
-    );
+    await repeat(operation, 4, afterSeconds(this.sizes.warmUpSeconds));
     let written = 0;
     const row = (): Row => ({ aggregate: `/imports/${nameOf(written++)}`, version: 0, tags: undefined });
     const [loads] = await Promise.all([
-      repeat(
-        times(IN_FLIGHT, () => operation),
-        this.sizes.seconds,
-      ),
-      repeat([() => writer.append(times(BATCH_EVENTS, row))], this.sizes.seconds),
+      repeat(operation, IN_FLIGHT, afterSeconds(this.sizes.seconds)),
+      repeat(() => writer.append(times(BATCH_EVENTS, row)), 1, afterSeconds(this.sizes.seconds)),
     ]);
     this.figures['loads beside a writer/s'] = loads.perSecond;
   }
@@ -128,14 +103,13 @@ export class Run {
     figures['large: loads after the import/s'] = await this.rateOf(early);
     await store.settle?.();
     if (store.settle !== undefined) figures['large: merges after the import s'] = (performance.now() - filledMs) / 1000;
-    const peakBytes = store.peakMemoryBytes?.();
+    const peakMiB = store.peakMiB?.();
     figures['large: restart ms'] = await store.restart(evictFromPageCache);
     // Warm up the code on a few aggregates, so that the others stay out of the page cache.
     const session = store.connect({ inFlight: IN_FLIGHT });
     await this.rateOf(this.loading(session, Math.ceil(this.aggregates / 200)), sizes.warmUpSeconds);
     figures['large: uncached loads/s'] = await this.rateOf(this.loading(session));
-    if (peakBytes !== undefined)
-      figures['large: peak memory MiB'] = Math.max(peakBytes, store.peakMemoryBytes?.() ?? 0) / MIB;
+    if (peakMiB !== undefined) figures['large: peak memory MiB'] = Math.max(peakMiB, store.peakMiB?.() ?? 0);
   }
 
   /** Spreads each aggregate evenly over the log. Returns the events per second. */
@@ -162,23 +136,16 @@ export class Run {
   }
 
   private async rateOf(operation: Operation, seconds = this.sizes.seconds): Promise<number> {
-    const operations = times(IN_FLIGHT, () => operation);
-    return (await repeat(operations, seconds)).perSecond;
+    return (await repeat(operation, IN_FLIGHT, afterSeconds(seconds))).perSecond;
   }
 
   private async measure(name: string, operation: Operation): Promise<void> {
     const { seconds, warmUpSeconds } = this.sizes;
-    await repeat(
-      times(4, () => operation),
-      warmUpSeconds,
-    );
-    this.figures[`${name}: latency ms`] = (await repeat([operation], seconds)).medianMs;
-    const { perSecond, p99Ms } = await repeat(
-      times(IN_FLIGHT, () => operation),
-      seconds,
-    );
+    await repeat(operation, 4, afterSeconds(warmUpSeconds));
+    this.figures[`${name}: latency ms`] = median((await repeat(operation, 1, afterSeconds(seconds))).latenciesMs);
+    const { perSecond, latenciesMs } = await repeat(operation, IN_FLIGHT, afterSeconds(seconds));
     this.figures[`${name}/s`] = perSecond;
-    this.figures[`${name}: p99 ms`] = p99Ms;
+    this.figures[`${name}: p99 ms`] = quantile(latenciesMs, 0.99);
   }
 
   private async cached(): Promise<void> {
@@ -196,16 +163,20 @@ export class Run {
       sessions.flatMap((session) =>
         times(inFlight, () => () => session.command(account(this.aggregates - 1 - below(count)))),
       );
-    await repeat(commandsOn(this.aggregates), this.sizes.warmUpSeconds);
-    this.figures[`${name}/s`] = (await repeat(commandsOn(aggregates), this.sizes.seconds)).perSecond;
+    await repeatEach(commandsOn(this.aggregates), afterSeconds(this.sizes.warmUpSeconds));
+    this.figures[`${name}/s`] = (await repeatEach(commandsOn(aggregates), afterSeconds(this.sizes.seconds))).perSecond;
   }
 
   private async afterRestart(): Promise<void> {
     this.figures['restart ms'] = await this.store.restart();
     const session = this.store.connect({ inFlight: 1 });
     const seconds = Math.min(FIRST_SECONDS, 2 * this.sizes.seconds);
-    const { medianMs } = await repeat([() => session.command(account(below(this.aggregates)))], seconds);
-    this.figures['commands after a start: latency ms'] = medianMs;
+    const { latenciesMs } = await repeat(
+      () => session.command(account(below(this.aggregates))),
+      1,
+      afterSeconds(seconds),
+    );
+    this.figures['commands after a start: latency ms'] = median(latenciesMs);
   }
 }
 

@@ -41,7 +41,7 @@ export interface Store extends AsyncDisposable {
   settle?(): Promise<void>;
   bytesPerReplica(): Promise<number>;
   /** The highest resident memory of a node, if the store can measure it. */
-  peakMemoryBytes?(): number;
+  peakMiB?(): number;
   /** Stops all replicas, calls `whileStopped` with their directory and starts them. Returns the startup time in ms. */
   restart(whileStopped?: (directory: string) => void): Promise<number>;
 }

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 import ts from 'typescript';
-import { plainProgram, typedProgram } from '../../../bench/definitions-program.mjs';
+import { plainProgram, typedProgram } from './definitions-program.js';
 
 const PATH = resolve('test/client/typed/strict-program.ts');
 const OPTIONS = { strict: true, skipLibCheck: true, module: ts.ModuleKind.NodeNext, types: ['node'], noEmit: true };

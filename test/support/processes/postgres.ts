@@ -14,7 +14,7 @@ export interface Postgres extends AsyncDisposable {
 
 const VERSIONS = '/usr/lib/postgresql';
 
-function programFolder(): string {
+export function programFolder(): string {
   const folders = existsSync(VERSIONS) ? readdirSync(VERSIONS).map((version) => join(VERSIONS, version, 'bin')) : [];
   const folder = process.env['POSTGRES_BIN'] ?? folders.findLast((each) => existsSync(join(each, 'initdb')));
   assert.ok(folder !== undefined, "install Debian's postgresql package, or set POSTGRES_BIN");

@@ -1,13 +1,12 @@
 /** Generates two programs with the same Zod schemas, one with Flotilla and one without. An entity has ten events. */
 
-const range = (count) => Array.from({ length: count }, (_, at) => at);
-const templateOf = (at) => `'/entity${Math.floor(at / 10)}/{id}/event${at % 10}'`;
-const schemaOf = (at) =>
+const range = (count: number) => Array.from({ length: count }, (_, at) => at);
+const templateOf = (at: number) => `'/entity${Math.floor(at / 10)}/{id}/event${at % 10}'`;
+const schemaOf = (at: number) =>
   `z.object({ field${at}: z.number(), owner: z.string(), lines: z.array(z.object({ sku${at}: z.string() })) })`;
-const dataOf = (at) => `{ field${at}: 1, owner: 'ann', lines: [] }`;
+const dataOf = (at: number) => `{ field${at}: 1, owner: 'ann', lines: [] }`;
 
-/** @param {number} count */
-export function plainProgram(count) {
+export function plainProgram(count: number): string {
   const lines = range(count).map(
     (at) => `const schema${at} = ${schemaOf(at)};
 export const input${at}: z.input<typeof schema${at}> = ${dataOf(at)};
@@ -18,10 +17,9 @@ export const evolve${at} = (sum: number, data: z.output<typeof schema${at}>) => 
 
 /**
  * Each event has tags, a constructor call and a handler. Each entity has an aggregate, a command and a consumer group.
- * @param {number} count
- * @param {string} client The module to import.
+ * `client` is the module to import.
  */
-export function typedProgram(count, client) {
+export function typedProgram(count: number, client: string): string {
   const definitions = range(count).map(
     (at) => `${templateOf(at)}: { data: ${schemaOf(at)}, tags: ({ data }) => ({ owner: data.owner }) },`,
   );

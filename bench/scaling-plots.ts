@@ -1,17 +1,33 @@
-// Usage: node bench/scaling-plots.mjs [DIR]
-// Draws the figures that bench/scaling.mjs stored in DIR (default: docs/images), one SVG file per benchmark.
-import { readFileSync, writeFileSync } from 'node:fs';
+/** Stores and draws the figures of the scaling benchmark. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism, cpus } from 'node:os';
 import { join } from 'node:path';
 import { parse, View } from 'vega';
-import { compile } from 'vega-lite';
+import { compile, type TopLevelSpec } from 'vega-lite';
 
-export const IMAGES = join(import.meta.dirname, '..', 'docs', 'images');
+export type Sweep = 'log-size' | 'event-size' | 'streams';
+export type Row = Readonly<Record<string, number>>;
+
+interface Axis {
+  readonly field: string;
+  readonly title: string;
+  readonly labelExpr?: string;
+}
+
+interface Panel {
+  readonly title: string;
+  /** The label of each field that is drawn. */
+  readonly series: Readonly<Record<string, string>>;
+  readonly type?: 'linear' | 'log';
+}
+
+type PanelSpec = Extract<TopLevelSpec, { concat: unknown }>['concat'][number];
 
 const MEMORY = { title: 'Peak memory of a node (MiB)', series: { peakMiB: 'Resident' } };
 const SHORT_LABEL = "format(datum.value, '~s')";
 const BYTES_LABEL = "datum.value < 1024 ? datum.value + ' B' : datum.value / 1024 + ' KiB'";
 
-const PLOTS = {
+const PLOTS: Readonly<Record<Sweep, { x: Axis; panels: readonly Panel[] }>> = {
   'log-size': {
     x: { field: 'events', title: 'Events in the log' },
     panels: [
@@ -39,11 +55,11 @@ const PLOTS = {
   },
 };
 
-function panelOf(rows, { field, ...axis }, { title, series, type = 'linear' }) {
+function panelOf(rows: readonly Row[], { field, ...axis }: Axis, { title, series, type = 'linear' }: Panel): PanelSpec {
   const values = rows.flatMap((row) =>
     Object.entries(series).map(([key, name]) => ({ x: row[field], y: row[key], name })),
   );
-  const ticks = rows.map((row) => row[field]);
+  const ticks = rows.flatMap((row) => row[field] ?? []);
   return {
     title,
     width: 250,
@@ -74,20 +90,20 @@ function panelOf(rows, { field, ...axis }, { title, series, type = 'linear' }) {
   };
 }
 
-export async function drawPlots(directory) {
-  const figures = JSON.parse(readFileSync(join(directory, 'scaling.json'), 'utf8'));
-  for (const [name, { rows }] of Object.entries(figures)) {
-    const { x, panels } = PLOTS[name];
-    const { spec } = compile({
-      columns: 2,
-      concat: panels.map((panel) => panelOf(rows, x, panel)),
-      resolve: { scale: { color: 'independent' } },
-      padding: 12,
-    });
-    const file = join(directory, `scaling-${name}.svg`);
-    writeFileSync(file, `${await new View(parse(spec), { renderer: 'none' }).toSVG()}\n`);
-    console.error(`wrote ${file}`);
-  }
+/** Replaces the sweep's plot and its part of scaling.json. */
+export async function saveSweep(directory: string, sweep: Sweep, rows: readonly Row[]): Promise<void> {
+  mkdirSync(directory, { recursive: true });
+  const file = join(directory, 'scaling.json');
+  const stored: object = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {};
+  const machine = `${availableParallelism()} cores of ${cpus()[0]?.model}, Node.js ${process.versions.node}`;
+  writeFileSync(file, `${JSON.stringify({ ...stored, [sweep]: { machine, rows } }, undefined, 2)}\n`);
+  const { x, panels } = PLOTS[sweep];
+  const { spec } = compile({
+    columns: 2,
+    concat: panels.map((panel) => panelOf(rows, x, panel)),
+    resolve: { scale: { color: 'independent' } },
+    padding: 12,
+  });
+  const image = await new View(parse(spec), { renderer: 'none' }).toSVG();
+  writeFileSync(join(directory, `scaling-${sweep}.svg`), `${image}\n`);
 }
-
-if (process.argv[1] === import.meta.filename) await drawPlots(process.argv[2] ?? IMAGES);

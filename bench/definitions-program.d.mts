@@ -1,2 +1,0 @@
-export function plainProgram(count: number): string;
-export function typedProgram(count: number, client: string): string;

@@ -1,0 +1,58 @@
+/** Generates load: each caller waits for its call before it makes the next. */
+
+export type Operation = () => Promise<unknown>;
+export type IsOver = (elapsedMs: number, completed: number) => boolean;
+export type Pair<Item> = readonly [Item, Item];
+
+export interface Repeated {
+  readonly completed: number;
+  readonly perSecond: number;
+  readonly latenciesMs: readonly number[];
+}
+
+export const times = <Item>(length: number, create: (at: number) => Item): Item[] =>
+  Array.from({ length }, (_, at) => create(at));
+
+/** Waits for at least one call, so that even a very short measurement has a result. */
+export function afterSeconds(seconds: number): IsOver {
+  return (elapsedMs, completed) => completed > 0 && elapsedMs >= 1000 * seconds;
+}
+
+export function afterCalls(calls: number): IsOver {
+  return (_elapsedMs, completed) => completed >= calls;
+}
+
+export function repeat(operation: Operation, inFlight: number, isOver: IsOver): Promise<Repeated> {
+  return repeatEach(new Array<Operation>(inFlight).fill(operation), isOver);
+}
+
+/** Keeps one call of each operation in flight. */
+export async function repeatEach(operations: readonly Operation[], isOver: IsOver): Promise<Repeated> {
+  const latenciesMs: number[] = [];
+  const startMs = performance.now();
+  const loop = async (operation: Operation): Promise<void> => {
+    for (let sentMs = performance.now(); !isOver(sentMs - startMs, latenciesMs.length); sentMs = performance.now()) {
+      await operation();
+      latenciesMs.push(performance.now() - sentMs);
+    }
+  };
+  await Promise.all(operations.map(loop));
+  const completed = latenciesMs.length;
+  return { completed, perSecond: (1000 * completed) / (performance.now() - startMs), latenciesMs };
+}
+
+/** Measures two sides in turn and swaps their order every round, so that changes in the machine's speed affect both. */
+export async function alternate<Side, Result>(
+  [one, other]: Pair<Side>,
+  rounds: number,
+  measure: (side: Side) => Promise<Result>,
+): Promise<Pair<Result>[]> {
+  const results: Pair<Result>[] = [];
+  for (let round = 0; round < rounds; round++) {
+    const isSwapped = round % 2 === 1;
+    const first = await measure(isSwapped ? other : one);
+    const second = await measure(isSwapped ? one : other);
+    results.push(isSwapped ? [second, first] : [first, second]);
+  }
+  return results;
+}

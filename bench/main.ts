@@ -1,0 +1,46 @@
+/** `npm run bench -- [NAME] [OPTION...]` runs a benchmark on local nodes. See docs/reference/benchmarks.md. */
+import { constants } from 'node:os';
+import { type Benchmark, UsageError } from './harness/options.js';
+
+/** Loaded on demand, so that the libraries of one benchmark do not enlarge the heap of another. */
+const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
+  ['throughput', () => import('./throughput.js')],
+  ['postgres', () => import('./postgres/compare.js')],
+  ['groups', () => import('./groups.js')],
+  ['erasure', () => import('./erasure.js')],
+  ['scaling', () => import('./scaling.js')],
+  ['streams', () => import('./streams.js')],
+  ['failover', () => import('./failover.js')],
+  ['paired', () => import('./paired.js')],
+  ['security', () => import('./security.js')],
+  ['hidden-events', () => import('./hidden-events.js')],
+]);
+
+async function printList(): Promise<void> {
+  console.log('Usage: npm run bench -- [NAME] [OPTION...]\n');
+  for (const [name, load] of BENCHMARKS) console.log(`  ${name.padEnd(15)}${(await load()).benchmark.summary}`);
+  console.log('\nThe default is throughput. NAME --help lists the options of a benchmark.');
+}
+
+async function main(args: string[]): Promise<void> {
+  if (args[0] === '--help') return printList();
+  const name = (args[0]?.startsWith('-') ? undefined : args.shift()) ?? 'throughput';
+  const load = BENCHMARKS.get(name);
+  if (load === undefined) throw new UsageError(`unknown benchmark "${name}"; use ${[...BENCHMARKS.keys()].join(', ')}`);
+  const { summary, help, run } = (await load()).benchmark;
+  if (args.includes('--help')) console.log(`Usage: npm run bench -- ${name} [OPTION...]\n\n${summary}\n\n${help}`);
+  else await run(args);
+}
+
+for (const name of ['BENCH_PAYLOAD', 'BENCH_SECONDS'])
+  if (name in process.env) console.error(`warning: ${name} is ignored; use --${name.split('_')[1]?.toLowerCase()}`);
+// By default, a signal would skip the exit listeners that stop the servers.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  process.on(signal, () => process.exit(128 + constants.signals[signal]));
+try {
+  await main(process.argv.slice(2));
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error;
+  console.error(`error: ${error.message}\nAdd --help to list the options.`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,195 @@
+/** Runs every benchmark at a tiny size. It checks what was measured, never how fast. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { dirname, join } from 'node:path';
+import { after, test } from 'node:test';
+import { COMMAND, CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.js';
+import { freePortRange } from '../support/processes/free-ports.js';
+import { programFolder } from '../support/processes/postgres.js';
+import { scratchRoot } from '../support/scratch-root.js';
+import { until } from '../support/until.js';
+
+type Row = Record<string, unknown>;
+
+const TIMEOUT_MS = 600_000;
+const port = await freePortRange(20);
+const folder = mkdtempSync(join(scratchRoot(), 'flotilla-benchmarks-'));
+const data = join(folder, 'data');
+mkdirSync(data);
+// PostgreSQL may run as another user.
+for (const each of [folder, data]) chmodSync(each, 0o755);
+after(() => rmSync(folder, { recursive: true }));
+
+const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
+const column = (rows: Row[], name: string): unknown[] => rows.flatMap((row) => row[name] ?? []);
+const leftovers = (): string[] => readdirSync(data).filter((name) => name.startsWith('flotilla-'));
+
+/** Runs the last command of the npm script. The earlier one builds. */
+function start(line: string, env = {}): CommandProcess {
+  const script = JSON.parse(read(ROOT, 'package.json')).scripts.bench.split(' && node ').at(-1);
+  const options = { cwd: ROOT, env: { ...NO_EXTRA_CERTIFICATES, TMPDIR: data, ...env } };
+  return new CommandProcess(process.execPath, `${script} ${line} --port ${port}`.split(' '), options);
+}
+
+async function rowsOf(line: string, env = {}): Promise<Row[]> {
+  const { code, stdout, stderr } = await start(line, env).result(TIMEOUT_MS);
+  assert.equal(code, 0, `${stdout}${stderr}`);
+  assert.deepEqual(leftovers(), []);
+  return stdout.split('\n').flatMap((text) => (text.startsWith('{') ? JSON.parse(text) : []));
+}
+
+/** Asserts how many positive numbers each field has, over all rows. */
+function assertFigures(rows: Row[], expected: Record<string, number>): void {
+  const found = Object.keys(expected).map((name) => [name, column(rows, name).filter((it) => Number(it) > 0).length]);
+  assert.deepEqual(Object.fromEntries(found), expected, JSON.stringify(rows));
+}
+
+/** Creates a checkout that forwards to this one, and records each use of its server or client. */
+function recordingCheckout(): { checkout: string; uses: () => string } {
+  const checkout = mkdtempSync(join(folder, 'checkout-'));
+  const record = (word: string) => `fs.appendFileSync(${JSON.stringify(join(checkout, 'uses'))}, '${word} ');`;
+  const client = 'dist/src/client/index.js';
+  const files = {
+    'package.json': '{ "type": "module" }',
+    'dist/client.cjs': '',
+    'cli/flotilla.cjs': `const fs = require('fs'); ${record('server')} require(${JSON.stringify(COMMAND)});`,
+    [client]: `import fs from 'fs'; ${record('client')} export * from ${JSON.stringify(join(ROOT, client))};`,
+  };
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(checkout, path)), { recursive: true });
+    writeFileSync(join(checkout, path), text);
+  }
+  return { checkout, uses: () => read(checkout, 'uses').trim() };
+}
+
+const CHECKS: Record<string, () => Promise<void>> = {
+  async throughput() {
+    const { checkout, uses } = recordingCheckout();
+    // It needs no name, because it is the default.
+    const rows = await rowsOf(`--seconds 0.1 --warm-up-entries 10 --payload random --checkout ${checkout}`);
+    assert.deepEqual(column(rows, 'inFlight'), [1, 1, 16, 2000, 8]);
+    assertFigures(rows, { eventsPerSecond: 5, p50Ms: 5, p99Ms: 5, consumedPerSecond: 1 });
+    assert.equal(uses(), 'client server server server');
+  },
+
+  async postgres() {
+    const sizes = '--rounds 1 --events 2000 --large-events 2000 --seconds 0.05 --warm-up 0.05 --pause 0.05';
+    const line = `postgres --scenarios standard,writer,tags,large ${sizes} --chart ${folder}/chart.svg`;
+    const rows = await rowsOf(line, { POSTGRES_BIN: programFolder() });
+    assert.equal(column(rows, 'scenario').join(' '), 'standard standard writer writer tags large large');
+    for (const { store, scenario, ...figures } of rows)
+      for (const [name, value] of Object.entries(figures))
+        assert.ok(Number(value) > 0, `${store}, ${scenario}: ${name}`);
+    assertFigures(rows, { 'commands/s': 2, 'loads by tag/s': 1, 'large: uncached loads/s': 2 });
+    assert.equal(read(folder, 'chart.svg').match(/aria-roledescription="bar"/g)?.length, 11);
+  },
+
+  async groups() {
+    const rows = await rowsOf('groups --events 500 --rounds 1 --warm-up-rounds 1');
+    const round = [
+      'plain read',
+      'group of 1, order namespace',
+      'group of 1, order none',
+      'group of 8, order namespace',
+    ];
+    assert.deepEqual(column(rows, 'consume'), [...round, ...round, 'tail with 8 consumers', 'tail']);
+    assertFigures(rows, { eventsPerSecond: 10, median: 3 });
+  },
+
+  async erasure() {
+    const rows = await rowsOf('erasure --events 2000 --seconds 0.1 --in-flight 2 --nodes 1');
+    assert.deepEqual(column(rows, 'events'), [20, 200]);
+    assertFigures(rows, { hiddenMs: 2, purgedMs: 2, peakMiB: 2 });
+  },
+
+  async scaling() {
+    const rows = await rowsOf(`scaling --events 10000,20000 --bytes 2048 --streams 1,2 --seconds 0.1 --out ${folder}`);
+    assert.deepEqual(
+      ['events', 'bytes', 'streams'].flatMap((name) => column(rows, name)),
+      [10_000, 20_000, 2048, 1, 2],
+    );
+    assertFigures(rows, { appended: 3, read: 3, gets: 2, single: 2, batched: 2, peakMiB: 5 });
+    const stored: Record<string, { rows: Row[] }> = JSON.parse(read(folder, 'scaling.json'));
+    assert.deepEqual(
+      Object.values(stored).flatMap((sweep) => sweep.rows),
+      rows,
+    );
+    for (const name of Object.keys(stored)) assert.match(read(folder, `scaling-${name}.svg`), /Peak memory of a node/);
+  },
+
+  async streams() {
+    const rows = await rowsOf('streams --streams 3 --seconds 0.1 --pause 0.1');
+    assert.deepEqual(column(rows, 'created'), [3]);
+    assertFigures(rows, { residentMiB: 3, openFiles: 3, readyMs: 1, processorMs: 2, led: 1, ledAgainMs: 1 });
+  },
+
+  async failover() {
+    const rows = await rowsOf('failover --rounds 1');
+    assert.deepEqual(column(rows, 'failover'), ['SIGKILL', 'SIGKILL, all rounds', 'SIGTERM', 'SIGTERM, all rounds']);
+    assertFigures(rows, { nextMs: 2, gapMs: 2 });
+    const [gapMs, summary] = column(rows, 'gapMs');
+    assert.deepEqual(summary, { median: gapMs, max: gapMs });
+  },
+
+  async paired() {
+    const { checkout, uses } = recordingCheckout();
+    const sizes = '--pairs 1 --rounds 2 --seconds 0.05 --events 2000 --read-events 1000 --warm-up-entries 10';
+    const rows = await rowsOf(`paired --against ${checkout} ${sizes}`);
+    assert.equal(
+      column(rows, 'load').join(' '),
+      'append-1 append-16 loads commands groups consume append-2000 batches',
+    );
+    for (const { rates, rateRatio } of rows as Record<'rates' | 'rateRatio', [number, number]>[])
+      assert.ok(Math.abs(rates[0] / rates[1] / rateRatio[1] - 1) < 0.02, `${rateRatio} is not the ratio of ${rates}`);
+    assert.equal(uses(), 'client server server server');
+  },
+
+  async security() {
+    const rows = await rowsOf('security --pairs 1 --rounds 2 --seconds 0.05 --warm-up 0.1');
+    assert.deepEqual(column(rows, 'load'), ['one in flight', 'batches']);
+    assertFigures(rows, { baseCallsPerSecond: 2, rate: 6 });
+  },
+
+  async 'hidden-events'() {
+    const rows = await rowsOf('hidden-events --events 1000 --rounds 2');
+    assert.deepEqual(column(rows, 'call'), ['trace', 'read by namespace', 'read by type', 'namespaces']);
+    assertFigures(rows, { hiddenMs: 12, noneMs: 12 });
+  },
+};
+
+for (const [name, check] of Object.entries(CHECKS)) test(`the ${name} benchmark reports its figures`, check);
+
+test('the runner, the manual and these tests list the same benchmarks', async () => {
+  const { stdout } = await start('--help').result();
+  assert.deepEqual(stdout.match(/(?<=^ {2})\S+/gm), Object.keys(CHECKS));
+  assert.deepEqual(read(ROOT, 'docs/reference/benchmarks.md').match(/(?<=^\| `)[a-z-]+/gm), Object.keys(CHECKS));
+});
+
+test('every command in the manual is accepted, and refuses a port that is in use', async (context) => {
+  const server = createServer().listen(port, '127.0.0.1');
+  context.after(() => once(server.close(), 'close'));
+  await once(server, 'listening');
+  const lines = read(ROOT, 'docs/reference/benchmarks.md').match(/(?<=npm run bench -- )[^`#\n]+/g);
+  assert.ok(lines !== null);
+  for (const line of lines.filter((each) => !each.includes('--help'))) {
+    const { code, stderr } = await start(line.trim().replace('../before', '.'), { POSTGRES_BIN: folder }).result();
+    assert.match(stderr, new RegExp(`cannot use port ${port} `), line);
+    assert.equal(code, 2);
+  }
+});
+
+test('an interrupted benchmark leaves no node and no data behind', async () => {
+  const running = start('streams --streams 1 --nodes 1');
+  await running.waitForOutput(/created/);
+  running.kill('SIGTERM');
+  assert.equal((await running.result()).code, 143);
+  assert.deepEqual(leftovers(), []);
+  await until('the node is gone', () =>
+    fetch(`http://127.0.0.1:${port + 1000}/readyz`).then(
+      () => false,
+      () => true,
+    ),
+  );
+});
