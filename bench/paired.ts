@@ -1,5 +1,5 @@
 /**
- * Runs a cluster of each of two checkouts, and alternates short time slices of the same load. The idle cluster is paused
+ * Runs a cluster of each checkout, and alternates short time slices of the same load. The idle cluster is paused
  * with SIGSTOP, so that each pays for its own background work. Two clusters of the same code can differ by a sixth or
  * more for their whole lifetime, so each load is measured on several pairs of new clusters.
  *

@@ -20,7 +20,7 @@ type Sizes = Settings<typeof OPTIONS>;
 
 const MIB = 1024 * 1024;
 const BATCH_BYTES = 60 * 1024;
-/** Many busy streams slow down whenever the journal drains, so their appends must cover a cycle of about ten seconds. */
+/** Many busy streams slow down whenever the journal drains, so appends must cover a cycle of about ten seconds. */
 const STREAMS_DURATION_FACTOR = 3;
 
 const SWEEPS: Readonly<Record<Sweep, (sizes: Sizes) => Promise<Row[]>>> = {

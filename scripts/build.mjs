@@ -6,6 +6,7 @@ import { addDeclarations } from './setup/declarations.mjs';
 import { withLock } from './setup/lock.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+/** @param {string} message */
 const log = (message) => process.stderr.write(`build: ${message}\n`);
 try {
   await withLock(join(root, '.setup'), log, async (children) => {

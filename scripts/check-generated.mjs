@@ -20,15 +20,24 @@ try {
   rmSync(scratch, { recursive: true, force: true });
 }
 
+/**
+ * @param {string} wanted
+ * @param {string} present
+ */
 function differences(wanted, present) {
   const paths = new Set([...files(wanted), ...files(present)]);
   return [...paths].sort().filter((path) => read(join(wanted, path)) !== read(join(present, path)));
 }
 
+/** @param {string} path */
 function read(path) {
   return existsSync(path) ? readFileSync(path, 'utf8') : undefined;
 }
 
+/**
+ * @param {string} folder
+ * @returns {string[]}
+ */
 function files(folder, below = '') {
   if (!existsSync(join(folder, below))) return [];
   return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {

@@ -7,9 +7,13 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
+/** @typedef {{ name: string, command: [string, ...string[]], remedy?: string }} Check */
+
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
+/** @param {string} name */
 const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
 
+/** @type {Check[]} */
 const CHECKS = [
   { name: 'types', command: [process.execPath, 'scripts/check-types.mjs'] },
   { name: 'console types', command: [tool('tsc'), '-p', 'web'] },
@@ -57,6 +61,7 @@ const CHECKS = [
 ];
 
 const waiting = [...CHECKS];
+/** @type {string[]} */
 const failed = [];
 const worker = async () => {
   for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) {
@@ -69,6 +74,7 @@ if (failed.length > 0) {
   process.exitCode = 1;
 }
 
+/** @param {Check} check */
 async function passes({ name, command, remedy }) {
   const started = Date.now();
   const { code, output } = await run(command);
@@ -78,9 +84,14 @@ async function passes({ name, command, remedy }) {
   return code === 0;
 }
 
+/**
+ * @param {Check['command']} command
+ * @returns {Promise<{ code: number | null, output: string }>}
+ */
 function run([program, ...args]) {
   return new Promise((resolve) => {
     const child = spawn(program, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
+    /** @type {Buffer[]} */
     const chunks = [];
     child.stdout.on('data', (chunk) => chunks.push(chunk));
     child.stderr.on('data', (chunk) => chunks.push(chunk));

@@ -10,8 +10,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
+/** @typedef {{ dev?: boolean, license?: string, optionalDependencies?: Record<string, string> }} Entry */
+
 const SYSTEMS = 'aix|android|darwin|freebsd|linux|netbsd|openbsd|sunos|win32';
 const PLATFORM = new RegExp(`-(?<os>${SYSTEMS})-(?<cpu>arm64|aarch64|armv7|arm|ia32|x64)(?<musl>-musl)?$`);
+/** @type {Record<string, string>} */
 const PROCESSORS = { aarch64: 'arm64', armv7: 'arm' };
 
 const path = fileURLToPath(new URL('../package-lock.json', import.meta.url));
@@ -26,6 +29,7 @@ if (added.length > 0) {
 }
 console.log(added.length === 0 ? 'package-lock.json is complete' : `added to package-lock.json: ${added.join(', ')}`);
 
+/** @param {Record<string, Entry>} packages */
 function complete(packages) {
   const names = [];
   for (const [parent, entry] of Object.entries(packages)) {
@@ -39,9 +43,14 @@ function complete(packages) {
   return names;
 }
 
+/**
+ * @param {string} name
+ * @param {string} version
+ * @param {Entry} parent
+ */
 function describe(name, version, parent) {
   const platform = PLATFORM.exec(name)?.groups;
-  if (platform === undefined)
+  if (platform?.cpu === undefined)
     throw new Error(`cannot infer the platform of ${name}; check registry access and run "npm install"`);
   return {
     version,

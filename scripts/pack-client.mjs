@@ -4,31 +4,43 @@
  */
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { npmCommand } from './setup/install.mjs';
 import { run } from './setup/run.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
+/** @param {string} path */
 const read = (path) => readFileSync(resolve(ROOT, path), 'utf8');
 
 /** @bufbuild/protobuf has no license file. These sources start with its two licenses. */
 const PROTOBUF_SOURCES = ['dist/cjs/wire/binary-encoding.js', 'dist/cjs/wire/varint.js'];
 
-/** Lists the version and the license of each package that has code in the bundle. */
+/**
+ * Lists the version and the license of each package that has code in the bundle.
+ * @param {import('esbuild').Metafile} metafile
+ */
 function notices({ outputs }) {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(files.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
+  /** @param {string} folder */
   const noticeOf = (folder) => {
     const { name, version } = JSON.parse(read(`${folder}/package.json`));
     const licenses =
       name === '@bufbuild/protobuf'
-        ? PROTOBUF_SOURCES.map((file) => /(?:^\/\/.*\n)+/m.exec(read(`${folder}/${file}`))[0].replace(/^\/\/ ?/gm, ''))
+        ? PROTOBUF_SOURCES.map((file) => licenseComment(`${folder}/${file}`))
         : [read(`${folder}/${readdirSync(resolve(ROOT, folder)).find((file) => /^licen[cs]e/i.test(file))}`)];
     return [`${name} ${version}\n`, ...licenses].join('\n');
   };
   return [...folders].sort().map(noticeOf).join('\n\n');
+}
+
+/** @param {string} path */
+function licenseComment(path) {
+  const comment = /(?:^\/\/.*\n)+/m.exec(read(path));
+  if (comment === null) throw new Error(`${path} has no license comment; update PROTOBUF_SOURCES`);
+  return comment[0].replace(/^\/\/ ?/gm, '');
 }
 
 function manifest() {
@@ -68,11 +80,7 @@ try {
     platform: 'node',
     target: 'node20.19',
   });
-  for (const [from, to] of [
-    ['dist/client.d.cts', 'client.d.cts'],
-    ['LICENSE', 'LICENSE'],
-  ])
-    copyFileSync(join(ROOT, from), join(folder, to));
+  for (const path of ['dist/client.d.cts', 'LICENSE']) copyFileSync(join(ROOT, path), join(folder, basename(path)));
   writeFileSync(join(folder, 'NOTICE'), notices(metafile));
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest(), undefined, 2)}\n`);
   mkdirSync(destination, { recursive: true });

@@ -5,6 +5,7 @@ const POLL_MS = 500;
 /**
  * Calls `callback` once when the parent process exits. npm runs scripts through a shell that does not forward signals
  * and outlives a killed npm, so the grandparent is watched too if /proc is available (Linux).
+ * @param {() => void} callback
  */
 export function onParentGone(callback) {
   const underNpm = process.env.npm_lifecycle_event !== undefined;
@@ -18,6 +19,7 @@ export function onParentGone(callback) {
   watch.unref();
 }
 
+/** @param {number} pid */
 function parentOf(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');

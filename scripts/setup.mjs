@@ -51,6 +51,7 @@ function checkNodeVersion() {
   throw new Error(`Flotilla requires Node.js 20.19 or later; found ${process.versions.node}`);
 }
 
+/** @param {string} message */
 function log(message) {
   process.stderr.write(`setup: ${message}\n`);
 }

@@ -53,6 +53,10 @@ async function worker() {
   }
 }
 
+/**
+ * @param {number} first
+ * @param {number} last
+ */
 async function simulate(first, last) {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', values.steps, '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -70,9 +74,10 @@ async function simulate(first, last) {
   process.stdout.write(`the process for seeds ${first} to ${last} exited with code ${code}\n`);
 }
 
+/** @param {{ steps?: number, step?: number, figures?: Record<string, number>, message?: string }} result */
 function count({ steps, step, figures, message }) {
   total.seeds++;
-  total.steps += steps ?? step;
+  total.steps += steps ?? step ?? 0;
   for (const [name, met] of Object.entries(figures ?? {}))
     total.figures.set(name, (total.figures.get(name) ?? 0) + met);
   if (message !== undefined) {

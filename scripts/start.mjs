@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { onParentGone } from './parent.mjs';
 import { setup } from './setup.mjs';
 
+/** @param {string} relative */
 const pathOf = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 
 // The CLI also watches npm, but would miss an exit during the build.

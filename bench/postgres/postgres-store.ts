@@ -1,21 +1,6 @@
-import { createRequire } from 'node:module';
+import pg, { type Pool } from 'pg';
 import { PostgresCluster } from './postgres-cluster.js';
 import { type Deposit, deposit, type Session, type Store } from './store.js';
-
-interface Statement {
-  /** Named statements are prepared once per connection. */
-  readonly name?: string;
-  readonly text: string;
-  readonly values?: readonly unknown[];
-}
-
-/** The part of the `pg` package that is used here. It has no type declarations. */
-interface Pool {
-  query<Row>(statement: Statement): Promise<{ readonly rows: readonly Row[]; readonly rowCount: number }>;
-  end(): Promise<void>;
-}
-
-const pg: { Pool: new (options: object) => Pool } = createRequire(import.meta.url)('pg');
 
 /** The maximum number of connections per session. Further calls wait in the session's pool. */
 const CONNECTIONS = 16;

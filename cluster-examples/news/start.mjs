@@ -8,6 +8,7 @@ import { onParentGone } from '../../scripts/parent.mjs';
 import { startPublisher } from './publisher/app.mjs';
 import { startReader } from './reader/app.mjs';
 
+/** @type {(path: string) => { type: 'string', default: string }} */
 const pathOption = (path) => ({ type: 'string', default: fileURLToPath(new URL(path, import.meta.url)) });
 const { values } = parseArgs({
   options: {
@@ -33,16 +34,17 @@ if (process.env.npm_lifecycle_event !== undefined) onParentGone(stop);
 cluster.on('exit', (code) => process.exit(process.exitCode ?? code ?? 1));
 
 await new Promise((ready) => {
-  createInterface({ input: cluster.stdout }).on('line', (line) => {
+  const input = /** @type {import('node:stream').Readable} */ (cluster.stdout);
+  createInterface({ input }).on('line', (line) => {
     console.log(line);
-    if (line.startsWith('The cluster is ready')) ready();
+    if (line.startsWith('The cluster is ready')) ready(undefined);
   });
 });
 try {
   console.log(`\nPublisher: ${await startPublisher(publisher)}`);
   console.log(`Reader:    ${await startReader(reader)}`);
 } catch (error) {
-  console.error(`error: ${error.message}`);
+  console.error(`error: ${error instanceof Error ? error.message : error}`);
   process.exitCode = 1;
   stop();
 }

@@ -2,6 +2,8 @@
 import { FlotillaClient } from 'flotilla/client';
 import pg from 'pg';
 
+/** @import { CheckpointStore, Event, ProjectionContext, ProjectionProgress } from 'flotilla/client' */
+
 const NAME = 'customer-totals';
 const leaseMs = Number(process.env.LEASE_MS ?? 10_000);
 
@@ -17,10 +19,11 @@ await pool.query(`
   CREATE TABLE IF NOT EXISTS customer_totals (customer text PRIMARY KEY, orders bigint, cents bigint)`);
 await pool.query("INSERT INTO checkpoints VALUES ($1, '') ON CONFLICT DO NOTHING", [NAME]);
 
+/** @type {CheckpointStore<pg.PoolClient>} */
 const checkpoint = {
   async load() {
     const { rows } = await pool.query('SELECT checkpoint FROM checkpoints WHERE name = $1', [NAME]);
-    return rows[0].checkpoint;
+    return rows[0]?.checkpoint;
   },
   async transaction(work) {
     const connection = await pool.connect();
@@ -41,8 +44,12 @@ const checkpoint = {
   },
 };
 
+/**
+ * @param {Event[]} events
+ * @param {ProjectionContext<pg.PoolClient>} context
+ */
 async function addOrders(events, { transaction }) {
-  const orders = events.map((event) => event.json());
+  const orders = events.map((event) => /** @type {{ customer: string, cents: number }} */ (event.json()));
   await transaction.query(
     `INSERT INTO customer_totals AS totals
      SELECT customer, count(*), sum(cents) FROM unnest($1::text[], $2::bigint[]) AS batch (customer, cents) GROUP BY 1
@@ -60,6 +67,7 @@ const totals = client.projection(NAME, { glob: '/orders/*' });
 try {
   if (process.argv.includes('--rebuild')) {
     await totals.rebuild();
+    /** @param {ProjectionProgress} progress */
     const onProgress = ({ position, end }) => console.log(`${position} of ${end}`);
     await totals.waitFor(undefined, { onProgress, signal: stop.signal });
   } else {

@@ -30,6 +30,7 @@ const SETTINGS = [
 /**
  * Returns the reason for a rebuild, or undefined if dist is up to date. Compares contents instead of timestamps,
  * because git changes timestamps freely and a deleted file has none.
+ * @param {string} root
  */
 export function buildState(root) {
   const stamp = join(root, 'dist', '.built-from');
@@ -40,6 +41,7 @@ export function buildState(root) {
 /**
  * Builds into a temporary directory and then swaps it in, so that dist never mixes two versions or keeps the output of
  * deleted sources.
+ * @param {string} root
  */
 export async function build(root) {
   const made = join(root, '.setup', 'dist');
@@ -60,7 +62,11 @@ export async function build(root) {
   rmSync(old, { recursive: true, force: true });
 }
 
-/** Writes one module for each source file. */
+/**
+ * Writes one module for each source file.
+ * @param {string} root
+ * @param {string} made
+ */
 async function transpile(root, made) {
   await esbuild(root, {
     entryPoints: ['src', 'cli']
@@ -77,8 +83,11 @@ async function transpile(root, made) {
 /**
  * Bundles the CLI into one file of shared code and one per command. Node.js needs about a millisecond to load each
  * module, which would add 200 ms to a node's startup.
+ * @param {string} root
+ * @param {string} made
  */
 async function bundleCommand(root, made) {
+  /** @param {string[]} paths */
   const bundle = (paths) =>
     esbuild(root, {
       entryPoints: paths.map((path) => join(made, path)),
@@ -107,7 +116,11 @@ const CONSOLE_PACKAGES = [
   'uplot',
 ];
 
-/** Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types. */
+/**
+ * Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types.
+ * @param {string} root
+ * @param {string} made
+ */
 async function bundleConsole(root, made) {
   await esbuild(root, {
     entryPoints: [
@@ -129,6 +142,8 @@ async function bundleConsole(root, made) {
 /**
  * Bundles the client as one CommonJS module, which works with `import`, `require`, Jest and bundlers. They all load the
  * same module, and so share one FlotillaError class.
+ * @param {string} root
+ * @param {string} made
  */
 async function bundleClient(root, made) {
   await esbuild(root, {
@@ -146,7 +161,11 @@ async function bundleClient(root, made) {
   });
 }
 
-/** Makes an embedded store use the classes or types of `flotilla/client` instead of a second copy. */
+/**
+ * Makes an embedded store use the classes or types of `flotilla/client` instead of a second copy.
+ * @param {string} dist
+ * @param {'js' | 'd.ts'} extension
+ */
 export function shareClient(dist, extension) {
   const path = join(dist, `src/node/embedded/client-entry.${extension}`);
   writeFileSync(path, readFileSync(path, 'utf8').replaceAll('../../client/index.js', '../../../client.cjs'));
@@ -155,12 +174,14 @@ export function shareClient(dist, extension) {
 /**
  * Bundles the node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by
  * default.
+ * @param {string} root
+ * @param {string} made
  */
 async function bundleNode(root, made) {
   writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
-  const [node, kit] = ['./src/node/index.js', './src/testing/index.js'].map((path) => `export * from '${path}';\n`);
+  const lines = ['./src/node/index.js', './src/testing/index.js'].map((path) => `export * from '${path}';\n`);
   await esbuild(root, {
-    stdin: { contents: node + kit, resolveDir: made },
+    stdin: { contents: lines.join(''), resolveDir: made },
     outfile: join(made, 'node.cjs'),
     bundle: true,
     packages: 'external',
@@ -177,13 +198,18 @@ async function bundleNode(root, made) {
   });
 }
 
+/**
+ * @param {string} root
+ * @param {import('esbuild').BuildOptions} options
+ */
 async function esbuild(root, options) {
   const { build: run } = await import(packageFile(root, 'esbuild/lib/main.js'));
   try {
     await run({ absWorkingDir: root, logLevel: 'warning', ...options });
   } catch (error) {
     // esbuild has already printed any errors in the sources.
-    throw error.errors?.length > 0 ? new Error('the build failed; see the errors above') : error;
+    const { errors = [] } = /** @type {Partial<import('esbuild').BuildFailure>} */ (error);
+    throw errors.length > 0 ? new Error('the build failed; see the errors above') : error;
   }
 }
 
@@ -191,6 +217,7 @@ async function esbuild(root, options) {
  * Links the CLI into node_modules/.bin, so that `npx flotilla` finds the file named in package.json. npx caches a link
  * to that file and never checks whether it has moved. If it has, the shell falls back to the checkout's
  * node_modules/.bin.
+ * @param {string} root
  */
 export function linkCommand(root) {
   const { bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -209,14 +236,20 @@ export function linkCommand(root) {
   renameSync(made, link);
 }
 
+/**
+ * @param {string} root
+ * @param {string} path
+ */
 export function packageFile(root, path) {
   return pathToFileURL(join(root, 'node_modules', path)).href;
 }
 
+/** @param {string} link */
 function linkTarget(link) {
   return lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(link) : undefined;
 }
 
+/** @param {string} root */
 function fingerprint(root) {
   const hash = createHash('sha256');
   for (const path of [...SETTINGS, ...SOURCES.flatMap((folder) => filesBelow(root, folder))]) {
@@ -226,6 +259,11 @@ function fingerprint(root) {
   return `${hash.digest('hex')}\n`;
 }
 
+/**
+ * @param {string} root
+ * @param {string} folder
+ * @returns {string[]}
+ */
 function filesBelow(root, folder) {
   if (!existsSync(join(root, folder))) return [];
   return readdirSync(join(root, folder), { withFileTypes: true })

@@ -17,10 +17,15 @@ declare global {
 }
 `;
 
+/** @param {string} root */
 export function hasDeclarations(root) {
   return existsSync(join(root, CLIENT_TYPES));
 }
 
+/**
+ * @param {string} root
+ * @param {import('./run.mjs').Children} children
+ */
 export async function addDeclarations(root, children) {
   const dist = join(root, 'dist');
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
@@ -36,7 +41,10 @@ export async function addDeclarations(root, children) {
   renameSync(temporary, join(root, CLIENT_TYPES));
 }
 
-/** Returns the client's declarations as one file, which works with every TypeScript module mode. */
+/**
+ * Returns the client's declarations as one file, which works with every TypeScript module mode.
+ * @param {string} root
+ */
 async function bundleClientTypes(root) {
   const { generateDtsBundle } = await import(packageFile(root, 'dts-bundle-generator/dist/bundle-generator.js'));
   await cacheTypeUsage(root);
@@ -51,10 +59,15 @@ async function bundleClientTypes(root) {
 /**
  * dts-bundle-generator searches its graph of types once for each pair of a declaration and an export, which would
  * double the build time. This replacement returns the same results with one search per declaration.
+ * @param {string} root
  */
 async function cacheTypeUsage(root) {
   const { TypesUsageEvaluator } = await import(packageFile(root, 'dts-bundle-generator/dist/types-usage-evaluator.js'));
   const usersBySymbol = new WeakMap();
+  /**
+   * @param {object} symbol
+   * @param {object} by
+   */
   TypesUsageEvaluator.prototype.isSymbolUsedBySymbol = function (symbol, by) {
     if (!usersBySymbol.has(symbol)) {
       const users = new Set([this.getActualSymbol(symbol)]);

@@ -6,6 +6,7 @@ import { run } from './run.mjs';
 /**
  * Returns the reason for an install, or undefined if node_modules matches the lockfile. npm writes
  * node_modules/.package-lock.json last, so an interrupted install looks like no install at all.
+ * @param {string} root
  */
 export function installState(root) {
   const wanted = readJson(join(root, 'package-lock.json'));
@@ -33,6 +34,8 @@ export function installState(root) {
 /**
  * Runs `npm ci`. It passes `--include=dev` because NODE_ENV=production would omit the compiler, and `--ignore-scripts`
  * because no dependency needs its install script.
+ * @param {string} root
+ * @param {import('./run.mjs').Children} children
  */
 export async function install(root, children) {
   const [command, ...first] = npmCommand();
@@ -49,22 +52,29 @@ export async function install(root, children) {
   writeFileSync(stampPath(root), stampFor(root));
 }
 
+/** @param {{ os?: string[], cpu?: string[], libc?: string[] }} entry */
 function fitsPlatform(entry) {
   // Only npm can determine whether the libc matches, so rely on the stamp file in that case.
   if (entry.libc !== undefined) return false;
   return allows(entry.os, process.platform) && allows(entry.cpu, process.arch);
 }
 
+/**
+ * @param {string[] | undefined} list
+ * @param {string} value
+ */
 function allows(list, value) {
   if (list === undefined) return true;
   if (list.includes(`!${value}`)) return false;
   return list.includes(value) || list.every((item) => item.startsWith('!'));
 }
 
+/** @param {string} root */
 function stampPath(root) {
   return join(root, '.setup', 'installed');
 }
 
+/** @param {string} root */
 function stampFor(root) {
   const lockfile = createHash('sha256')
     .update(readFileSync(join(root, 'package-lock.json')))
@@ -72,14 +82,17 @@ function stampFor(root) {
   return `${lockfile} ${process.platform} ${process.arch}\n`;
 }
 
+/** @param {string} root */
 function readStamp(root) {
   return existsSync(stampPath(root)) ? readFileSync(stampPath(root), 'utf8') : undefined;
 }
 
+/** @param {string} path */
 function nameOf(path) {
   return path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length);
 }
 
+/** @param {string} path */
 function readJson(path) {
   try {
     return JSON.parse(readFileSync(path, 'utf8'));
@@ -90,6 +103,7 @@ function readJson(path) {
 
 /**
  * Returns the npm that started this process, or else the one installed with this Node.js, or else the one on the PATH.
+ * @returns {[string, ...string[]]}
  */
 export function npmCommand() {
   const starter = process.env.npm_execpath;

@@ -3,6 +3,9 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+/** @import { ChildProcess } from 'node:child_process' */
+/** @typedef {{ host: string, processes: { pid: number, started: string }[] }} Owner */
+
 const POLL_MS = 200;
 /** Recovering a stale lock takes milliseconds, so a recovery this old has crashed. */
 const RECOVERY_MS = 10_000;
@@ -12,6 +15,9 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
  * Runs `work` under a lock on the directory. The lock file lists its owner and the owner's child processes. It is taken
  * over once they have all exited, so a killed setup never blocks the next one. A signal is forwarded to the children,
  * and raised again after the lock is released.
+ * @param {string} folder
+ * @param {(message: string) => void} log
+ * @param {(children: OwnedChildren) => Promise<void>} work
  */
 export async function withLock(folder, log, work) {
   mkdirSync(folder, { recursive: true });
@@ -19,6 +25,7 @@ export async function withLock(folder, log, work) {
   await acquire(lock, log);
   const children = new OwnedChildren(lock);
   let received;
+  /** @param {NodeJS.Signals} signal */
   const onSignal = (signal) => {
     received ??= signal;
     children.kill(signal);
@@ -37,13 +44,17 @@ export async function withLock(folder, log, work) {
 /** The child processes that run under the lock. They are listed in the lock file while they run. */
 class OwnedChildren {
   #lock;
+  /** @type {Set<ChildProcess>} */
   #running = new Set();
+  /** @type {NodeJS.Signals | undefined} */
   #signal;
 
+  /** @param {string} lock */
   constructor(lock) {
     this.#lock = lock;
   }
 
+  /** @param {ChildProcess} child */
   add(child) {
     this.#running.add(child);
     this.#note();
@@ -51,11 +62,13 @@ class OwnedChildren {
     if (this.#signal !== undefined) child.kill(this.#signal);
   }
 
+  /** @param {ChildProcess} child */
   delete(child) {
     this.#running.delete(child);
     this.#note();
   }
 
+  /** @param {NodeJS.Signals} signal */
   kill(signal) {
     this.#signal = signal;
     for (const child of this.#running) child.kill(signal);
@@ -69,6 +82,10 @@ class OwnedChildren {
   }
 }
 
+/**
+ * @param {string} lock
+ * @param {(message: string) => void} log
+ */
 async function acquire(lock, log) {
   // Create the lock with a hard link, so that it never exists without its owner's details.
   const mine = `${lock}.${process.pid}`;
@@ -79,7 +96,7 @@ async function acquire(lock, log) {
       linkSync(mine, lock);
       return;
     } catch (error) {
-      if (error.code !== 'EEXIST') throw error;
+      if (codeOf(error) !== 'EEXIST') throw error;
     } finally {
       rmSync(mine, { force: true });
     }
@@ -101,13 +118,14 @@ async function acquire(lock, log) {
 /**
  * Rechecks and removes a stale lock, one process at a time. Otherwise a second process could remove a freshly acquired
  * lock.
+ * @param {string} lock
  */
 function removeDead(lock) {
   const recovery = `${lock}.recovery`;
   try {
     mkdirSync(recovery);
   } catch (error) {
-    if (error.code !== 'EEXIST') throw error;
+    if (codeOf(error) !== 'EEXIST') throw error;
     const age = Date.now() - (statSync(recovery, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
     if (age > RECOVERY_MS) rmSync(recovery, { recursive: true, force: true });
     return false;
@@ -121,35 +139,45 @@ function removeDead(lock) {
   }
 }
 
+/** @param {number[]} pids */
 function describe(pids) {
   return JSON.stringify({ host: hostname(), processes: pids.map((pid) => ({ pid, started: startOf(pid) })) });
 }
 
-/** Returns the lock's owner, or undefined if there is no lock. An unreadable lock counts as stale. */
+/**
+ * Returns the lock's owner, or undefined if there is no lock. An unreadable lock counts as stale.
+ * @param {string} lock
+ * @returns {Owner | undefined}
+ */
 function read(lock) {
   try {
     return JSON.parse(readFileSync(lock, 'utf8'));
   } catch (error) {
-    return error.code === 'ENOENT' ? undefined : { host: hostname(), processes: [] };
+    return codeOf(error) === 'ENOENT' ? undefined : { host: hostname(), processes: [] };
   }
 }
 
+/** @param {Owner} owner */
 function isGone(owner) {
   // The directory may be shared over the network, and another machine's processes are not visible here.
   if (owner.host !== hostname()) return false;
   return !owner.processes.some(({ pid, started }) => isRunning(pid) && startOf(pid) === started);
 }
 
+/** @param {number} pid */
 function isRunning(pid) {
   try {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    return error.code === 'EPERM';
+    return codeOf(error) === 'EPERM';
   }
 }
 
-/** Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc. */
+/**
+ * Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc.
+ * @param {number} pid
+ */
 function startOf(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -158,4 +186,9 @@ function startOf(pid) {
   } catch {
     return '';
   }
+}
+
+/** @param {unknown} error */
+function codeOf(error) {
+  return /** @type {NodeJS.ErrnoException} */ (error).code;
 }

@@ -10,6 +10,19 @@ import { request } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+/**
+ * @typedef {object} StatefulSet
+ * @property {{ generation: number }} metadata
+ * @property {{ replicas: number, selector: { matchLabels: Record<string, string> } }} spec
+ * @property {{ observedGeneration?: number, updateRevision: string }} [status]
+ *
+ * @typedef {object} Pod
+ * @property {{ name: string, uid: string, labels: Record<string, string>, deletionTimestamp?: string }} metadata
+ * @property {object} status
+ * @property {{ name: string, state: { running?: object } }[]} [status.containerStatuses]
+ * @property {{ type: string, status: string }[]} [status.conditions]
+ */
+
 const POLL_MS = 1000;
 const API_TIMEOUT_MS = 30_000;
 const [namespace, name, account] = process.argv.slice(2);
@@ -25,9 +38,12 @@ console.log('all pods are up to date and ready');
 
 /** Replaces at most one pod. Returns what it did or is waiting for, or undefined if the rollout is complete. */
 async function step() {
+  /** @type {StatefulSet} */
   const { metadata, spec, status } = await call('GET', `/apis/apps/v1/namespaces/${namespace}/statefulsets/${name}`);
-  if (!(status?.observedGeneration >= metadata.generation)) return 'waiting for the StatefulSet controller';
+  if (status?.observedGeneration === undefined || status.observedGeneration < metadata.generation)
+    return 'waiting for the StatefulSet controller';
   const labels = Object.entries(spec.selector.matchLabels).map((label) => label.join('='));
+  /** @type {{ items: Pod[] }} */
   const { items } = await call('GET', `${PODS}?labelSelector=${encodeURIComponent(labels.join())}`);
   const pods = items.map((pod) => describe(pod, status.updateRevision)).sort((a, b) => b.actor - a.actor);
   // A terminating node still answers, so the check would count it as up.
@@ -57,6 +73,10 @@ async function step() {
   return `replacing ${next.name}`;
 }
 
+/**
+ * @param {Pod} pod
+ * @param {string} revision
+ */
 function describe({ metadata, status }, revision) {
   return {
     name: metadata.name,
@@ -69,6 +89,10 @@ function describe({ metadata, status }, revision) {
   };
 }
 
+/**
+ * @param {number} actor
+ * @returns {Promise<string | undefined>}
+ */
 function objectionToStopping(actor) {
   return new Promise((resolve) => {
     execFile('flotilla', ['cluster', 'safe-to-stop', String(actor), '--wait', '10s'], (error, stdout, stderr) =>
@@ -77,7 +101,15 @@ function objectionToStopping(actor) {
   });
 }
 
+/**
+ * @template Result
+ * @param {'GET' | 'POST' | 'DELETE'} method
+ * @param {string} path
+ * @param {object} [body]
+ * @returns {Promise<Result>}
+ */
 async function call(method, path, body) {
+  /** @type {import('node:http').IncomingMessage} */
   const response = await new Promise((resolve, reject) => {
     const options = {
       host: process.env.KUBERNETES_SERVICE_HOST,
@@ -93,7 +125,8 @@ async function call(method, path, body) {
     Object.assign(options.headers, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) });
     request(options, resolve).on('error', reject).end(text);
   });
-  const result = await json(response);
-  if (response.statusCode >= 300) throw new Error(`${method} ${path}: ${response.statusCode} ${result.message}`);
+  const result = /** @type {Result & { message?: string }} */ (await json(response));
+  if (Number(response.statusCode) >= 300)
+    throw new Error(`${method} ${path}: ${response.statusCode} ${result.message}`);
   return result;
 }

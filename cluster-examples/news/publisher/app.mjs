@@ -1,6 +1,7 @@
 import { FlotillaClient } from 'flotilla/client';
 import { InputError, requireText, serveSite } from '../site.mjs';
 
+/** @param {import('../site.mjs').Config} config */
 export async function startPublisher({ port, flotilla, topics }) {
   const client = new FlotillaClient(flotilla);
   await client.createStream(flotilla.stream).catch((error) => {

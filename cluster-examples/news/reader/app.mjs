@@ -1,6 +1,7 @@
 import { FlotillaClient } from 'flotilla/client';
 import { InputError, requireText, serveSite } from '../site.mjs';
 
+/** @param {import('../site.mjs').Config} config */
 export function startReader({ port, flotilla, topics }) {
   const client = new FlotillaClient(flotilla);
   const glob = topics.flatMap((topic) => [`/news/${topic}`, `/news/${topic}/comments`]);
