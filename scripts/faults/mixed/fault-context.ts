@@ -2,11 +2,13 @@ import assert from 'node:assert/strict';
 import type { Random } from '../../../src/base/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
+import type { NetworkProcess } from './network-process.js';
 import type { Workload } from './workload.js';
 
 /** The context in which a fault is injected. */
 export interface FaultContext {
   readonly cluster: Cluster;
+  readonly network: NetworkProcess;
   readonly workload: Workload;
   readonly victim: ClusterNode;
   readonly random: Random;

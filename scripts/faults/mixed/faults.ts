@@ -32,11 +32,11 @@ export const FAULTS: Readonly<Record<string, (scene: FaultContext) => Promise<ob
     victim.resume();
     return { actor: victim.actor };
   },
-  async partition({ cluster, victim, random }) {
+  async partition({ network, victim, random }) {
     const how = pick(random, ['isolate', 'silence', 'deafen'] as const);
-    cluster.network[how](victim.actor);
+    network.change({ how, actor: victim.actor });
     await sleep(1000 + random() * 5000);
-    cluster.network.heal();
+    network.change('heal');
     return { actor: victim.actor, how };
   },
   /** The lower limit lasts until the node's next restart. */

@@ -7,8 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
 import { Cluster } from '../../../test/support/processes/cluster.js';
-import { pick } from './fault-context.js';
+import { type FaultContext, pick } from './fault-context.js';
 import { FAULTS, OPEN_FILES } from './faults.js';
+import { NetworkProcess } from './network-process.js';
 import { BUSY_STREAMS, Workload } from './workload.js';
 
 interface MixedOptions {
@@ -24,14 +25,19 @@ type Print = (row: Record<string, unknown>) => void;
 export async function mixedRun(args: readonly string[], print: Print): Promise<void> {
   const options = optionsOf(args);
   print({ seed: options.seed, seconds: options.duration / 1000, streams: options.streams });
-  const cluster = await Cluster.plan({ isSecure: true, proxies: true, args: ['--segment-bytes', '1MiB'] });
+  const network = new NetworkProcess();
+  const cluster = await Cluster.plan({
+    isSecure: true,
+    startProxies: (ports) => network.start(ports),
+    args: ['--segment-bytes', '1MiB'],
+  });
   const namesIn = (folder: string): string[] =>
     cluster.nodes.flatMap(({ actor }) => readdirSync(join(cluster.dataDir, `node-${actor}`, folder)));
   try {
     for (const node of cluster.nodes) node.openFiles = OPEN_FILES;
     await cluster.start();
     const workload = await Workload.start(cluster, options.streams);
-    const injected = await injectFaults(cluster, workload, options, print);
+    const injected = await injectFaults({ cluster, network, workload }, options, print);
     await workload.finish();
     // After a restart, the checks read the disks instead of the caches.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
@@ -47,14 +53,14 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     print({ result: 'failed', seed: options.seed, logsAndData: kept });
     throw error;
   } finally {
+    network.close();
     await cluster.close();
   }
 }
 
 /** Uses every kind of fault once, in random order, before repeating any. */
 async function injectFaults(
-  cluster: Cluster,
-  workload: Workload,
+  { cluster, network, workload }: Pick<FaultContext, 'cluster' | 'network' | 'workload'>,
   { seed, duration, streams, faults }: MixedOptions,
   print: Print,
 ): Promise<{ faults: number; staleFiles: number }> {
@@ -71,7 +77,7 @@ async function injectFaults(
     const fault = pick(random, left);
     left = left.filter((each) => each !== fault);
     const inject = FAULTS[fault] ?? assert.fail();
-    const details = await inject({ cluster, workload, victim: pick(random, cluster.nodes), random, streams });
+    const details = await inject({ cluster, network, workload, victim: pick(random, cluster.nodes), random, streams });
     if ('stale' in details) staleFiles++;
     print({
       round: ++round,

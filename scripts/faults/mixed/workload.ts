@@ -17,6 +17,7 @@ import { type StoredEvent, StreamLedger } from './stream-ledger.js';
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
  */
 export const BUSY_STREAMS = 9;
+const CREATED_AT_ONCE = 12;
 /** Tags and idempotency keys require a cluster version, which a node has to learn again after a resync. */
 const TAGS = ['run:mixed'];
 const GROUP = { glob: '/jobs/*', ackTimeoutMs: 3000, backoffMs: 50, backoffMaxMs: 500, maxDeliveries: 1000 };
@@ -44,7 +45,10 @@ export class Workload {
   static async start(cluster: Cluster, streams: number): Promise<Workload> {
     const admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
     const names = Array.from({ length: streams }, (_, at) => (at === 0 ? 'default' : `s${at + 1}`));
-    for (const name of names.slice(1)) await admin.createStream(name);
+    // Faults find the busy streams by their Raft group ids, which follow the order of creation.
+    for (const name of names.slice(1, BUSY_STREAMS)) await admin.createStream(name);
+    for (let at = BUSY_STREAMS; at < streams; at += CREATED_AT_ONCE)
+      await Promise.all(names.slice(at, at + CREATED_AT_ONCE).map((name) => admin.createStream(name)));
     const { secret } = await admin.access.createKey('application', [
       { actions: ['read', 'consume', 'manage'] },
       { actions: ['append'], namespaces: ['/jobs/**', '/results', '/chain', '/idle'] },

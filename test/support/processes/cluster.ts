@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/wire/index.js';
-import { Network } from '../faults/network.js';
+import { Network, type ProxyLaunchOptions } from '../faults/network.js';
 import { scaled } from '../scale.js';
 import { until } from '../until.js';
 import { ClusterNode, type DumpedEvent } from './cluster-node.js';
@@ -23,6 +23,8 @@ export interface ClusterOptions {
   readonly spell?: (port: number, from: number, to: number) => string;
   /** Whether nodes connect to each other through proxies. See {@link Cluster.network}. */
   readonly proxies?: boolean;
+  /** Starts proxies that the caller controls, and returns the launch options of the node on each port. */
+  readonly startProxies?: (ports: readonly number[]) => Promise<readonly ProxyLaunchOptions[]>;
   /** Whether the nodes use a cluster key. See {@link Cluster.key}. */
   readonly isSecure?: boolean;
   /** Whether the nodes run in the test's own process, which costs far less CPU time. See {@link EmbeddedNode}. */
@@ -57,6 +59,7 @@ export class Cluster {
       options.proxies === true
         ? await Network.between(ports.map((port, from) => ({ actor: from + 1, port })))
         : undefined;
+    const launchOptions = await options.startProxies?.(ports);
     const keys = options.isSecure === true ? [new TestKey(folder, 'cluster.key')] : [];
     const nodes = ports.map((port, from) => {
       const peers = ports.flatMap((other, to) => (to === from ? [] : [spell(other, from, to)]));
@@ -67,7 +70,7 @@ export class Cluster {
         peers,
         args,
         logPath: join(folder, `node-${from + 1}.log`),
-        dialling: proxies?.dialling(from + 1),
+        dialling: launchOptions?.[from] ?? proxies?.dialling(from + 1),
         keys,
       });
     });
