@@ -298,6 +298,8 @@ export const LIMITS = {
   peerKeepaliveMs: 2_000,
   /** The time to connect to a peer, and for a caller to prove its identity. */
   peerDialTimeoutMs: 2_000,
+  /** Replaces `peerDialTimeoutMs` after a timeout, because the dial may be queued behind clients' TLS handshakes. */
+  peerRedialTimeoutMs: 5_000,
   /** The extra time for a handshake on an established connection. */
   peerHandshakeGraceMs: 6_000,
 

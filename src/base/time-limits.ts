@@ -142,6 +142,8 @@ export const TIME_LIMITS = {
   /** The backoff between a client's attempts, which doubles from the minimum to the maximum. */
   clientBackoffMinMs: 25,
   clientBackoffMaxMs: 250,
+  /** Replaces `clientBackoffMaxMs` gradually, if failures continue for longer than an election. */
+  clientOutageBackoffMs: 2000,
   /** How long a client waits for a response from a deposed leader, which may never send one. */
   clientFormerLeaderMs: 100,
   /** How long a client waits for a node without a leader to report one, before it tries the next node. */

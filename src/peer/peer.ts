@@ -80,6 +80,7 @@ export class PeerConnection {
   private backoffMs = 0;
   /** The number of consecutive failed attempts, which selects the next address. */
   private failures = 0;
+  private dialTimeoutMs: number = LIMITS.peerDialTimeoutMs;
   private state: LinkState = 'closed';
   private ended = false;
 
@@ -133,7 +134,7 @@ export class PeerConnection {
     });
     const attempt: Attempt = { address, isPreferredAddress: position === 0, streams, openedAtMs: undefined };
     this.attempt = attempt;
-    this.timer = setTimeout(() => this.overdue(attempt), LIMITS.peerDialTimeoutMs).unref();
+    this.timer = setTimeout(() => this.overdue(attempt), this.dialTimeoutMs).unref();
   }
 
   /**
@@ -141,6 +142,7 @@ export class PeerConnection {
    * would never complete if it were restarted on every timeout.
    */
   private overdue(attempt: Attempt): void {
+    this.dialTimeoutMs = LIMITS.peerRedialTimeoutMs;
     const giveUp = (): void => this.lost(attempt, undefined);
     if (attempt.streams.isConnected) this.timer = setTimeout(giveUp, LIMITS.peerHandshakeGraceMs).unref();
     else giveUp();
@@ -150,6 +152,7 @@ export class PeerConnection {
     if (this.attempt !== attempt) return;
     clearTimeout(this.timer);
     this.failures = 0;
+    this.dialTimeoutMs = LIMITS.peerDialTimeoutMs;
     attempt.openedAtMs = performance.now();
     this.enter('open');
   }

@@ -1,7 +1,8 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
+import { BackOff } from './back-off.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
@@ -53,22 +54,6 @@ export interface RetryOverride {
   readonly mayIdle?: boolean;
 }
 
-/** Exponential backoff. Jitter keeps the clients of a failed node from all reconnecting at the same time. */
-export class BackOff {
-  failuresInRow = 0;
-
-  /** Records a failure and returns the delay before the next attempt, in milliseconds. */
-  nextMs(): number {
-    const full = Math.min(LIMITS.clientBackoffMaxMs, LIMITS.clientBackoffMinMs * 2 ** Math.min(this.failuresInRow, 10));
-    this.failuresInRow++;
-    return full * (0.5 + Math.random() / 2);
-  }
-
-  succeeded(): void {
-    this.failuresInRow = 0;
-  }
-}
-
 /**
  * The retry state of one call. Decides from the error code whether to retry, on which node, after what delay and for
  * how long. All calls share this policy.
@@ -78,7 +63,7 @@ export class RetryState {
   address: string;
   private readonly context: ClientContext;
   private readonly options: AttemptOptions;
-  private readonly backOff = new BackOff();
+  private readonly backOff: BackOff;
   private readonly responseTimeout: AdaptiveTimeout;
   private lastProgressMs = performance.now();
   /** When the timeout started to run for the failures since the last progress. */
@@ -98,6 +83,7 @@ export class RetryState {
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
     this.options = options;
+    this.backOff = new BackOff(context.cluster);
     this.responseTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
     this.address = context.hosts.preferred;
     this.throwIfStopped();
@@ -183,7 +169,7 @@ export class RetryState {
       );
     // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
-    await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
+    await pause(Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs)), [closing, signal, stop]);
     this.throwIfStopped();
     this.attemptStartMs = performance.now();
   }

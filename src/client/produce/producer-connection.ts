@@ -1,11 +1,12 @@
 import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
+import { BackOff } from '../connection/back-off.js';
 import type { FirstContact } from '../connection/first-contact.js';
-import { BackOff, type ClientContext, unreachableError } from '../connection/retry-state.js';
+import { type ClientContext, unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
 
 export interface ProducerConnectionOptions
-  extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
+  extends Pick<ClientContext, 'hosts' | 'cluster' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
   readonly firstContact?: FirstContact;
   /** Rejects with UNREACHABLE if connecting fails or times out. Nothing is sent before it resolves. */
   readonly openLink: (address: string, timeoutMs: number) => Promise<ProduceLink>;
@@ -41,7 +42,9 @@ const UNFOLLOWABLE_MS = 10_000;
 /** Maintains a producer's link to the cluster: picks a host, connects, and switches to the leader. */
 export class ProducerConnection {
   private readonly options: ProducerConnectionOptions;
-  private readonly backOff = new BackOff();
+  private readonly backOff: BackOff;
+  /** Lengthens the waits for a leader notice, each of which ends with a reconnect. */
+  private readonly listenBackOff: BackOff;
   private readonly answerTimeout: AdaptiveTimeout;
   private state: State = { name: 'idle' };
   /** The deadline for the first connection. It is short, because the addresses may be wrong. */
@@ -61,6 +64,8 @@ export class ProducerConnection {
 
   constructor(options: ProducerConnectionOptions) {
     this.options = options;
+    this.backOff = new BackOff(options.cluster);
+    this.listenBackOff = new BackOff(options.cluster);
     this.answerTimeout = new AdaptiveTimeout(options.hosts, options.firstContact);
   }
 
@@ -102,6 +107,7 @@ export class ProducerConnection {
   /** Records an acknowledged batch. A fast response to a resent batch does not count as timely (Karn's algorithm). */
   succeeded({ wasSentBefore = false } = {}): void {
     this.backOff.succeeded();
+    this.listenBackOff.succeeded();
     if (!wasSentBefore) this.answerTimeout.recordResponse();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
@@ -121,7 +127,12 @@ export class ProducerConnection {
     if (!awaitsLeader(link, error)) this.state = { ...draining, pauseMs: this.pauseAfter(link, error), listens: false };
     // Try the other nodes without pausing, so that the client is back on its original node when a leader is elected.
     else if (this.isTryingOtherNodes) this.state = { ...draining, pauseMs: 0, listens: false };
-    else this.state = { ...draining, pauseMs: LIMITS.clientListenMs, listens: true };
+    else
+      this.state = {
+        ...draining,
+        pauseMs: Math.max(LIMITS.clientListenMs, this.listenBackOff.nextMs()),
+        listens: true,
+      };
   }
 
   /** Replaces the draining link. Must be called only when it has no batches in flight. */
