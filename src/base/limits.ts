@@ -57,6 +57,8 @@ export const LIMITS = {
   streamReplicasDefault: 3,
   /** Streams that a leader node copies to new replicas at a time. */
   streamsCopied: 2,
+  /** Streams whose Raft configuration a leader node changes at a time. */
+  streamsReconfigured: 4,
   producerNameLength: 50,
   idempotencyKeyLength: 255,
   groupNameLength: 50,

@@ -4,6 +4,7 @@ import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.
 import type { Clock, Logger } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
+import type { ChangeLimiter } from './change-limiter.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
@@ -23,6 +24,8 @@ export interface MembershipReconcilerOptions {
   readonly isLinked: (node: NodeInstance) => boolean;
   /** Shared by all Raft groups of this node. */
   readonly copying: CopyLimiter;
+  /** Absent for group 0 and the stream `default`, which a node needs in order to become ready. */
+  readonly changeLimiter?: ChangeLimiter | undefined;
   /**
    * Whether a node has been removed from all Raft groups that it must leave before it leaves this one. Absent if there
    * are no such Raft groups.
@@ -71,11 +74,12 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { group, cluster, copying, clock } = this.options;
+    const { group, cluster, copying, changeLimiter, clock } = this.options;
     if (group.members.ids.replaced.length > 0) return await this.removeReplaced();
     for (const actor of group.members.ids.takeUnlisted()) await this.readmitLeaving(actor);
     if (this.changes.length === 0) return 'nothing';
     if (await this.tryTransferLeadership()) return 'later';
+    if (changeLimiter?.isFull) return 'later';
     if (this.targets.length > 0 && !copying.admits(this)) return 'later';
     // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
     // a timeout, because group 0 may stop replicating to this node after it has responded.
@@ -88,12 +92,13 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
         (change.to !== 'removed' || removable.some((node) => sameInstance(node, change.node))) &&
         this.isPossible(change),
     );
-    if (next === undefined) return 'later';
+    if (next === undefined || changeLimiter?.isFull) return 'later';
     const { node, to } = next;
-    await group.members.change(
+    const change = group.members.change(
       [{ actor: node.actor, to }],
       to === 'removed' ? [] : [group.members.ids.currentOn(node)],
     );
+    await (changeLimiter?.track(group, change) ?? change);
     return 'done';
   }
 

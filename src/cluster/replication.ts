@@ -26,6 +26,7 @@ import {
   StreamHost,
   type StreamStorage,
 } from '../stream/index.js';
+import { ChangeLimiter } from './change-limiter.js';
 import { CLUSTER_GROUP, Cluster } from './cluster.js';
 import { ClusterReconciler, type MemberReport } from './cluster-reconciler.js';
 import { LeaderReconciler } from './leader-reconciler.js';
@@ -298,6 +299,7 @@ export class Replication {
     const { cluster, streams } = this;
     const { self, clock, storage, onFatal } = this.options;
     const isLinked = (node: NodeInstance): boolean => links.isLinkedWith(node);
+    const changeLimiter = new ChangeLimiter();
     const shared = { cluster, clock, logger, copying: new CopyLimiter(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
     const isRemovalComplete = (node: NodeInstance): Promise<boolean> => this.isRemovedFromStreams(node, options);
@@ -336,7 +338,12 @@ export class Replication {
       memberships: new Map([
         [CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, isRemovalComplete })],
       ]),
-      membershipOf: (group) => new MembershipReconciler({ ...shared, group }),
+      membershipOf: (group) =>
+        new MembershipReconciler({
+          ...shared,
+          group,
+          changeLimiter: group.id === DEFAULT_GROUP ? undefined : changeLimiter,
+        }),
     };
   }
 

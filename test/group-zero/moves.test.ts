@@ -254,3 +254,34 @@ test('a re-added replica is marked as replaying while its log lists it as a form
   await untilVoters(cluster, '1,2,3');
   assert.equal(replica()?.members.isReplaying, false);
 });
+
+test('after a resync, a leader reconfigures only a few streams at a time, and finishes all', async () => {
+  const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
+  const streams: GroupId[] = [];
+  for (let at = 0; at < 12; at++) streams.push(await create(cluster, `s${at}`, 3, []));
+  cluster.crash(3, 'refused');
+  await cluster.advance(3000);
+  const groupsOn = (actor: number) => streams.map((id) => cluster.stream(actor, id).group);
+  let most = 0;
+  cluster.loses = () => {
+    for (const actor of [1, 2]) {
+      const joint = groupsOn(actor).filter(
+        ({ role, membership }) => role === 'leader' && membership.outgoing.includes(3),
+      );
+      most = Math.max(most, joint.length);
+    }
+    return false;
+  };
+  const successor = { ...memberOf(actorId(3)), instance: 'f'.repeat(32) };
+  cluster.emptyDisk(3);
+  cluster.start(3, successor);
+  const voucher = { ...successor, index: 100, by: 'key', signature: 'it' };
+  trackPromise(clusterLeader(cluster).addMember(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
+  await cluster.advanceUntil('it votes in all streams', WITHIN_MS, () =>
+    groupsOn(1).every(
+      ({ membership: { voters, members } }) =>
+        voters.length === 3 && members.some(({ instance }) => instance === successor.instance),
+    ),
+  );
+  assert.equal(most, LIMITS.streamsReconfigured);
+});

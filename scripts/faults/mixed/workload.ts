@@ -92,15 +92,19 @@ export class Workload {
   /** Waits until every stream has three voters, and so has finished replacing lost replicas. */
   async requireVoters(): Promise<void> {
     await this.cluster.ready(this.cluster.nodes);
-    for (const { name: stream } of this.ledgers)
-      await this.withClient({ stream }, (client) => {
+    const isQuarantined = (): boolean =>
+      this.cluster.nodes.some((node) => node.storedGroups().some((name) => name.endsWith('.quarantined')));
+    await this.withClient({}, async (shared) => {
+      for (const { name } of this.ledgers) {
+        const client = shared.forStream(name);
         const hasVoters = async (): Promise<boolean> =>
           (await client.stream()).replicas.filter(({ voter }) => voter).length === 3;
-        const isQuarantined = (): boolean =>
-          this.cluster.nodes.some((node) => node.storedGroups().some((name) => name.endsWith('.quarantined')));
         const isWhole = async (): Promise<boolean> => !isQuarantined() && (await hasVoters().catch(falseIfRetryable));
-        return until(`all replicas of ${stream} are voters`, isWhole, { timeoutMs: SETTLE_MS });
-      });
+        await until(`all replicas of ${name} are voters`, isWhole, { timeoutMs: SETTLE_MS }).finally(() =>
+          client.close(),
+        );
+      }
+    });
   }
 
   /** Stops the writers, and then the consumers once they have caught up. */

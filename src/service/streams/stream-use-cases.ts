@@ -21,6 +21,7 @@ import {
   type StreamingContext,
 } from '../routing/dispatcher.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
+import { replicasOf } from './replicas.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
@@ -84,7 +85,9 @@ export class StreamUseCases {
     this.reading = reading;
     this.catalogue = catalogue;
     this.show = dispatcher.register(OPERATIONS.getStream, ({ caller }, request) => this.showHere(caller, request));
-    this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) => replicasOf(stream));
+    this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) =>
+      replicasOf(stream, catalogue.cluster.state.members),
+    );
     this.namespaces = iterated(
       dispatcher.registerStreaming(OPERATIONS.listNamespaces, (...call) => this.namespacesHere(...call)),
     );
@@ -184,7 +187,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       storedBytes,
       beginIndex: begin.index,
       logTimeMs: timeMs,
-      replicas: replicasOf(stream),
+      replicas: replicasOf(stream, catalogue.cluster.state.members),
       snapshots: stream.aggregateSnapshots.usage,
     };
   });
@@ -207,22 +210,6 @@ async function previewOf(
     const [firstDeletedId, lastDeletedId] = [await idOf(firstCounter), await idOf(firstCounter + deletedEvents - 1)];
     return { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents };
   });
-}
-
-function replicasOf({ group }: Stream): proto.Replica[] {
-  const { members, learners } = group.membership;
-  // Until a promotion is committed and has left joint consensus, the stream still depends on its previous voters.
-  const { voters, outgoing } = group.members.committed;
-  const established = outgoing.length > 0 ? outgoing : voters;
-  const matched = group.matchIndexes()?.set(group.self, group.commitIndex);
-  return members
-    .map(({ actor }) => ({
-      actorId: actor,
-      leader: actor === group.leader,
-      voter: established.includes(actor) && !learners.includes(actor),
-      lag: matched === undefined ? -1 : Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
-    }))
-    .sort((one, other) => one.actorId - other.actorId);
 }
 
 /** `limit` applies to all pages together. 0 means no limit. */

@@ -1,0 +1,23 @@
+import { LIMITS } from '../base/index.js';
+import type { StreamGroup } from '../stream/index.js';
+
+type Group = Pick<StreamGroup, 'role'>;
+
+/**
+ * Limits how many streams this node reconfigures at a time. When a member is replaced, every stream needs a change.
+ * Their records would share one disk write, which has to open the database of each idle stream, and all other Raft
+ * groups would wait for it, including those that the new member must join first.
+ */
+export class ChangeLimiter {
+  private readonly changing = new Set<Group>();
+
+  /** A stream that has lost its leader does not count, because its change may never finish. */
+  get isFull(): boolean {
+    return [...this.changing].filter(({ role }) => role === 'leader').length >= LIMITS.streamsReconfigured;
+  }
+
+  async track(group: Group, change: Promise<unknown>): Promise<void> {
+    this.changing.add(group);
+    await change.finally(() => this.changing.delete(group));
+  }
+}

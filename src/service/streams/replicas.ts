@@ -1,0 +1,23 @@
+import type { NodeInstance } from '../../base/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+
+/** Describes the replicas in a stream's Raft configuration. `nodes` are the cluster's current members. */
+export function replicasOf({ group }: Stream, nodes: readonly NodeInstance[]): proto.Replica[] {
+  const { members, learners } = group.membership;
+  // Until a promotion is committed and has left joint consensus, the stream still depends on its previous voters.
+  const { voters, outgoing } = group.members.committed;
+  const established = outgoing.length > 0 ? outgoing : voters;
+  const matched = group.matchIndexes()?.set(group.self, group.commitIndex);
+  // The configuration lists a node that has resynced by its old instance, until the stream's turn to be reconfigured.
+  const isReplaced = (listed: NodeInstance): boolean =>
+    nodes.some(({ actor, instance }) => actor === listed.actor && instance !== listed.instance);
+  return members
+    .map(({ actor, instance }) => ({
+      actorId: actor,
+      leader: actor === group.leader,
+      voter: established.includes(actor) && !learners.includes(actor) && !isReplaced({ actor, instance }),
+      lag: matched === undefined ? -1 : Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
+    }))
+    .sort((one, other) => one.actorId - other.actorId);
+}
