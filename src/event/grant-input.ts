@@ -29,8 +29,8 @@ export function grantsFrom(value: unknown, isIntended: (list: unknown) => boolea
 
 /**
  * Describes an empty list that {@link grantsFrom} accepted, but that was probably computed. A complete permission
- * cannot be refused, because it may be a copy of a returned one. But only gRPC returns an empty `groups`, and the
- * namespaces of a token are usually computed for each user.
+ * cannot be refused, because it may be a copy of a returned one. But an empty list beside another limit is more
+ * likely a mistake.
  */
 export function emptyListWarning(
   grants: readonly { readonly [List in keyof GrantLists]?: readonly string[] | undefined }[],
@@ -41,8 +41,7 @@ export function emptyListWarning(
     const about = (list: string): string =>
       `permissions[${at}].${list}: is empty, so the ${holder} covers all ${list}; omit it if you mean that`;
     const hasStreams = streams.length > 0 || isIntended(streams);
-    if (holder === 'token' && hasStreams && namespaces?.length === 0 && !isIntended(namespaces))
-      return about('namespaces');
+    if (hasStreams && namespaces?.length === 0 && !isIntended(namespaces)) return about('namespaces');
     if (groups?.length === 0 && (hasStreams || Boolean(namespaces?.length))) return about('groups');
   }
   return undefined;

@@ -43,19 +43,18 @@ export function PermissionFields(): VNode {
   );
 }
 
-export function accountOf(values: Values): Omit<Account, 'created'> {
+interface NewAccount extends Pick<Account, 'name' | 'rateLimits'> {
+  readonly permissions: (Pick<Permission, 'actions'> & Partial<Permission>)[];
+}
+
+export function accountOf(values: Values): NewAccount {
   const actions = (Object.keys(ACTIONS) as Action[]).filter((action) => values.checked(action));
   if (actions.length === 0) throw new Error('Select at least one action.');
+  // A blank field means all. Omit it, because the node warns of an empty list.
+  const limits = ['streams', 'namespaces', 'groups'].map((key) => [key, values.lines(key)] as const);
   return {
     name: values.text('name'),
-    permissions: [
-      {
-        actions,
-        streams: values.lines('streams'),
-        namespaces: values.lines('namespaces'),
-        groups: values.lines('groups'),
-      },
-    ],
+    permissions: [{ actions, ...Object.fromEntries(limits.filter(([, list]) => list.length > 0)) }],
     rateLimits: values.optional('rateLimits')?.split(/\s+/) ?? [],
   };
 }

@@ -9,6 +9,7 @@ import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
+import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -16,7 +17,7 @@ const GROUP = proto.GroupServiceDefinition;
 export interface ParkedOptions {
   /** One or more globs, matched against the events' original namespaces. */
   readonly glob?: string | readonly string[] | undefined;
-  /** The maximum number of results. Omit it or use 0 for no limit. */
+  /** The maximum number of results. Omit it for no limit. 0 means the same, but a replay or drop then warns. */
   readonly limit?: number | undefined;
   /** Aborts the call with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
@@ -74,6 +75,8 @@ export async function unpark(
   checkUnparkOptions(options, 'options', context.stream);
   if ('glob' in options) orSingle(checkRestriction)(options.glob, 'glob');
   for (const [key, value] of Object.entries(options)) if (UNSUPPORTED_TERM.test(key)) requireValue(value, key);
+  // A computed limit can reach 0. It cannot be refused, because released programs use it for "no limit".
+  if (options.limit === 0) warnOnce('limit: 0 selects all matching parked events; omit the limit if you mean that');
   const { dryRun = false, signal } = options;
   const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
   return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;

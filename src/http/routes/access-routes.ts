@@ -224,7 +224,7 @@ export function tokenRoutes({ tokens }: Service): Route[] {
 }
 
 function granted(value: unknown, warning: string | undefined): RouteResponse {
-  return { headers: warning === undefined ? {} : { Warning: `299 - "${warning}"` }, ...json(201, value) };
+  return { warning, ...json(201, value) };
 }
 
 /** Omits the secret and password hashes. */

@@ -37,6 +37,8 @@ export interface Send {
 export interface RouteResponse {
   readonly status: number;
   readonly contentType: string;
+  /** For the `Warning` header and the log. It must not quote the request, because each text is remembered. */
+  readonly warning?: string | undefined;
   /** Additional headers. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The whole text, or a function that streams it. The request can still be rejected until the first chunk is sent. */

@@ -20,7 +20,7 @@ export class Reply {
   /** Aborted when the caller disconnects or the response is complete. */
   readonly signal: AbortSignal;
   private readonly request: IncomingMessage;
-  private readonly response: ServerResponse;
+  readonly response: ServerResponse;
   private readonly isGzipAccepted: boolean;
   private readonly unsent: UnsentResponses;
 

@@ -87,7 +87,7 @@ export class RequestHandler {
   private readonly calls = new Set<Call>();
   /** The connections for which `onConnected` has been called. */
   private readonly reportedSockets = new WeakSet<Socket>();
-  private hasLoggedWarning = false;
+  private readonly loggedWarnings = new Set<string>();
 
   constructor(options: RequestHandlerOptions) {
     this.options = options;
@@ -146,7 +146,7 @@ export class RequestHandler {
       this.fail(error, reply, route.path);
       return;
     }
-    this.warnAbout(request, response);
+    this.warn(cloudEventWarning(headers), response);
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
     const address = socket.remoteAddress ?? '';
@@ -159,13 +159,12 @@ export class RequestHandler {
     body.close();
   }
 
-  /** Also logs the first warning, because few senders look at the headers of a successful response. */
-  private warnAbout({ headers, socket }: IncomingMessage, response: ServerResponse): void {
-    const warning = cloudEventWarning(headers);
+  /** Also logs each warning once, because few senders look at the headers of a successful response. */
+  private warn(warning: string | undefined, response: ServerResponse): void {
     if (warning === undefined) return;
     response.setHeader('Warning', `299 - "${warning}"`);
-    if (!this.hasLoggedWarning) this.options.logger.warn({ peer: socket.remoteAddress }, warning);
-    this.hasLoggedWarning = true;
+    if (!this.loggedWarnings.has(warning)) this.options.logger.warn({ peer: response.socket?.remoteAddress }, warning);
+    this.loggedWarnings.add(warning);
   }
 
   /** Authenticates the caller and runs an API route. */
@@ -242,6 +241,7 @@ export class RequestHandler {
   private async run(route: Route, request: Request, reply: Reply): Promise<ErrorCode | 'OK'> {
     try {
       const answer = await route.run(request);
+      this.warn(answer?.warning, reply.response);
       if (answer !== undefined) await reply.send(answer);
       return 'OK';
     } catch (error) {

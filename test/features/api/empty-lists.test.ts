@@ -6,6 +6,7 @@ import { WebSocket } from 'ws';
 import { defineEvents } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { captureWarnings } from '../../support/warnings.js';
 
 const EMPTY = { code: 'INVALID_ARGUMENT', message: /must not be empty/ };
 
@@ -74,6 +75,14 @@ test(
         await assert.rejects(group.retryNow({ ids: none }), { code: EMPTY.code });
       }
       assert.deepEqual([await group.dropParked({ limit: undefined }), await group.retryNow()], [0, 0]);
+    });
+
+    await context.test('has a counterpart in a limit of 0, which warns because it selects all', async (inner) => {
+      const warnings = captureWarnings(inner);
+      await client.group('all').dropParked({ limit: 1 });
+      assert.equal(warnings.length, 0);
+      await client.group('all').dropParked({ limit: 0 });
+      assert.match(String(warnings), /limit: 0 selects all/);
     });
 
     await context.test('is accepted if the API returned it, or if it widens nothing', async () => {

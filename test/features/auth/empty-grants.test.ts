@@ -50,7 +50,6 @@ test(
       const { permissions } = await access.createKey('original', grants);
       const copies = [
         permissions,
-        JSON.parse(JSON.stringify(permissions)),
         permissions.map(({ streams, namespaces, groups }) => ({ actions, streams, namespaces, groups })),
       ];
       for (const [at, copy] of copies.entries())
@@ -58,8 +57,12 @@ test(
       await access.createToken({ permissions });
       await access.createToken({ permissions: permissions.map(({ namespaces }) => ({ actions, namespaces })) });
       assert.deepEqual(warnings, []);
+      // After JSON, a returned permission cannot be told from a computed one.
+      const parsed = JSON.parse(JSON.stringify(permissions));
+      assert.deepEqual((await access.createKey('parsed', parsed)).permissions, permissions);
+      assert.match(String(warnings), /account covers all namespaces/);
       await access.createToken({ permissions: [{ actions, streams: ['default'], namespaces: [] }] });
-      assert.match(String(warnings), /covers all namespaces/);
+      assert.match(String(warnings), /token covers all namespaces/);
       await access.createKey('worker', [{ actions, streams: ['default'], namespaces: ['/a'], groups: [] }]);
       assert.match(String(warnings), /covers all groups/);
     });
@@ -93,4 +96,6 @@ test('HTTP warns if a token names its stream and has an empty list of namespaces
   };
   assert.match(String(await warningFor([])), /covers all namespaces/);
   assert.equal(await warningFor(['/t/a/**']), null);
+  await warningFor([]);
+  assert.equal(apis.warnings.length, 1);
 });

@@ -9,6 +9,7 @@ const quiet = { debug: () => undefined, info: () => undefined, warn: () => undef
 export class HttpApis {
   readonly answered: (readonly [string, ErrorCode | 'OK'])[] = [];
   readonly defects: unknown[] = [];
+  readonly warnings: unknown[] = [];
   private readonly open: HttpServer[] = [];
 
   /** Resolves with HOST:PORT. */
@@ -27,7 +28,7 @@ export class HttpApis {
         onDefect: (error) => this.defects.push(error),
       },
       origins,
-      logger: quiet,
+      logger: { ...quiet, warn: (_, message) => void this.warnings.push(message) },
     });
     this.open.push(server);
     return `127.0.0.1:${await server.listen('127.0.0.1', 0)}`;
@@ -37,5 +38,6 @@ export class HttpApis {
     await Promise.all(this.open.splice(0).map((server) => server.close()));
     this.answered.length = 0;
     this.defects.length = 0;
+    this.warnings.length = 0;
   }
 }
