@@ -1,13 +1,20 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import type { EventUseCases, NewBatch, ProduceAnswer, ProducerStream } from '../../service/index.js';
-import type { Request, RouteResponse, Send } from '../routes/route.js';
+import { APPENDED_LINE } from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
+import type { Request, Send } from '../routes/route.js';
+import { otherFormat, type TypedResponse } from '../routes/typed-response.js';
 import { problemOf } from '../server/problem.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 /** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
-export function appendEach(events: EventUseCases, { names, body, caller }: Request, type: string): RouteResponse {
+export function appendEach(
+  events: EventUseCases,
+  { names, body, caller }: Request,
+  type: string,
+): TypedResponse<never> {
   const { stream = '' } = names;
   const heldBytes = new Map<string, number>();
   const receive: ProducerStream['receive'] = (onBatch) =>
@@ -30,13 +37,13 @@ export function appendEach(events: EventUseCases, { names, body, caller }: Reque
     } catch (error) {
       // Before the first result, the whole request fails. After it, a final line reports the error.
       if (!isBegun || !(error instanceof FlotillaError)) throw error;
-      await send(lineOf(problemOf(error)));
+      await send(lineOf(jsonOf(APPENDED_LINE, problemOf(error))));
     }
   };
-  return { status: 200, contentType: NDJSON_TYPE, body: run, heartbeat: '\n' };
+  return otherFormat(NDJSON_TYPE, run, '\n');
 }
 
-function lineOf(result: Readonly<Record<string, unknown>>): string {
+function lineOf(result: Json<typeof APPENDED_LINE>): string {
   return `${JSON.stringify(result)}\n`;
 }
 
@@ -52,9 +59,13 @@ function singleEventBatch(text: JsonText, type: string, stream: string): NewBatc
   }
 }
 
-function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Record<string, unknown> {
+function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Json<typeof APPENDED_LINE> {
   const line = Number(outcome.requestId);
-  if (outcome.kind === 'failure') return { line, ...problemOf(outcome.failure) };
+  if (outcome.kind === 'failure') return jsonOf(APPENDED_LINE, { line, ...problemOf(outcome.failure) });
   const { firstId, deadLetters } = outcome.receipt;
-  return { line, id: formatEventId(firstId), ...(deadLetters.length > 0 && { isDeadLetter: true }) };
+  return jsonOf(APPENDED_LINE, {
+    line,
+    id: formatEventId(firstId),
+    ...(deadLetters.length > 0 && { isDeadLetter: true }),
+  });
 }

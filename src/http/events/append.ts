@@ -19,8 +19,11 @@ import {
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { ANY_OF, checkIncluded, SUBTREES, TAGS } from '../openapi/query-schemas.js';
+import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import { checkValue, type Schema } from '../openapi/schema.js';
-import { json, type Request, type RouteResponse } from '../routes/route.js';
+import type { Request } from '../routes/route.js';
+import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
@@ -46,7 +49,11 @@ export interface AppendQuery {
 }
 
 /** Appends the events in the body, either as one atomic batch or individually. */
-export async function append(events: EventUseCases, request: Request, query: AppendQuery): Promise<RouteResponse> {
+export async function append(
+  events: EventUseCases,
+  request: Request,
+  query: AppendQuery,
+): Promise<TypedResponse<Json<typeof RECEIPT>> | Json<typeof PUBLISHED>> {
   const conditions = conditionsIn(request.headers);
   const key = request.headers['idempotency-key'];
   if (query.atomic === false) {
@@ -61,12 +68,12 @@ export async function append(events: EventUseCases, request: Request, query: App
   if (!isDurable) {
     if (conditions.length > 0 || key !== undefined)
       throw invalidArgument('durable: append-condition and idempotency-key require durable events');
-    return json(200, { nodes: await events.publish(request.caller, { stream, content }) });
+    return jsonOf(PUBLISHED, { nodes: await events.publish(request.caller, { stream, content }) });
   }
   const stamped =
     key === undefined ? {} : deduplicationOf(events, await keyOfHeader(events, String(key), request), request, query);
   try {
-    return json(201, receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
+    return created(receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
   } catch (error) {
     throw key === undefined ? error : asIdempotencyError(error);
   }
@@ -107,11 +114,18 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
   return events;
 }
 
-export function receiptToJson(stored: Receipt): Record<string, unknown> {
-  // A retry gets the same response as the first attempt.
-  const { firstId, lastId, deadLetters, isDuplicate: _, timestampMs: __, ...receipt } = stored;
-  const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
-  return { ...ids, ...receipt, ...(deadLetters.length > 0 && { deadLetters }) };
+/** Omits `isDuplicate` and `timestampMs`, so that a retry gets the same response as the first attempt. */
+export function receiptToJson(receipt: Receipt): Json<typeof RECEIPT> {
+  return jsonOf(RECEIPT, {
+    firstId: formatEventId(receipt.firstId),
+    lastId: formatEventId(receipt.lastId),
+    count: receipt.count,
+    term: receipt.term,
+    logIndex: receipt.logIndex,
+    incarnation: receipt.incarnation,
+    replicas: receipt.replicas,
+    deadLetters: receipt.deadLetters.length > 0 ? receipt.deadLetters : undefined,
+  });
 }
 
 /** Parses the `Append-Condition` header. It is sent once per condition, and Node.js joins the values with commas. */

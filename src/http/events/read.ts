@@ -2,9 +2,19 @@ import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 import type { ListenerDelivery } from '../../stream/index.js';
-import { eventsToText, nonDurableToJson, parsePointInTime, queryItemsFromJson } from '../../wire/index.js';
+import {
+  type EventJson,
+  eventsToText,
+  eventToJson,
+  nonDurableToJson,
+  parsePointInTime,
+  queryItemsFromJson,
+} from '../../wire/index.js';
+import { EVENTS_END } from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf } from '../openapi/schema.js';
-import { JsonList, prefixed, type Request, type RouteResponse, type Send } from '../routes/route.js';
+import type { Request, Send } from '../routes/route.js';
+import { type ListWriter, otherFormat, prefixed, streamedList, type TypedResponse } from '../routes/typed-response.js';
 import { preferred } from '../server/headers.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
 import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
@@ -53,6 +63,8 @@ export const EVENTS_QUERY = {
 
 type ReadQuery = QueryOf<typeof EVENTS_QUERY>;
 
+type EventPage = { readonly events: readonly EventJson[] } & Json<typeof EVENTS_END>;
+
 const FORMATS = [EVENT_STREAM_TYPE, CLOUD_EVENTS_TYPE, NDJSON_TYPE, JSON_TYPE];
 
 export function acceptsEventStream({ accept }: Request['headers']): boolean {
@@ -65,31 +77,25 @@ export function isEventSource(headers: Request['headers']): boolean {
 }
 
 /** Reads events in the format that the `Accept` header selects. */
-export function read(events: EventUseCases, request: Request, query: ReadQuery): RouteResponse {
+export function read(events: EventUseCases, request: Request, query: ReadQuery): TypedResponse<EventPage> {
   const format = preferred(request.headers.accept, FORMATS);
   if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
   if (query.onGap === 'continue') throw invalidArgument(`onGap: continue requires "accept: ${EVENT_STREAM_TYPE}"`);
   const { caller, signal } = request;
   const terms = { ...readOf(request.names, query), limit: query.limit ?? LIMITS.httpPageEvents };
   if (format === CLOUD_EVENTS_TYPE)
-    return {
-      status: 200,
-      contentType: CLOUD_EVENTS_TYPE,
-      body: (send) => sendCloudEvents(events, request, terms, send),
-    };
+    return otherFormat(CLOUD_EVENTS_TYPE, (send) => sendCloudEvents(events, request, terms, send));
   if (format !== NDJSON_TYPE)
-    return {
-      status: 200,
-      contentType: JSON_TYPE,
-      body: (send) => sendPage(events, request, { ...terms, total: query.total }, send),
-    };
+    return streamedList('events', eventToJson, (list) =>
+      sendPage(events, request, { ...terms, total: query.total }, list),
+    );
   const sinkOf = (send: Send): ReadSink => ({
     whenOpen: send.whenOpen,
     send: (part) => (part.kind === 'events' ? send(eventsToText('ndjson', part.events)) : undefined),
     encoded: { format: 'ndjson', send: ({ bytes }) => send(bytes) },
   });
   const body = (send: Send): Promise<void> => events.readInto(caller, terms, sinkOf(send), signal);
-  return { status: 200, contentType: NDJSON_TYPE, body };
+  return otherFormat(NDJSON_TYPE, body);
 }
 
 /** In a URL, `anyOf` is JSON text. */
@@ -140,15 +146,14 @@ async function sendPage(
   events: EventUseCases,
   { caller, signal, query, publicPath }: Request,
   { total = false, ...terms }: ReadRequest & { readonly limit: number; readonly total: boolean | undefined },
-  send: Send,
-): Promise<void> {
-  const list = new JsonList('events', send);
+  list: ListWriter<Event>,
+): Promise<Json<typeof EVENTS_END>> {
   let count = 0;
   let lastId: EventId | undefined;
   let incarnation = '';
   let endId: EventId | undefined;
   const sink: ReadSink = {
-    whenOpen: send.whenOpen,
+    whenOpen: list.whenOpen,
     send: (part) => {
       if (part.kind === 'started') ({ incarnation, endId } = part);
       if (part.kind !== 'events') return undefined;
@@ -178,7 +183,7 @@ async function sendPage(
   if (terms.latest === true && endId !== undefined) next.set('endAt', terms.endAt || formatEventId(endId));
   else if (terms.backwards === true) next.delete('endAt');
   next.set('incarnation', incarnation);
-  await list.end({
+  return jsonOf(EVENTS_END, {
     incarnation,
     next: count < terms.limit ? undefined : `${publicPath}?${next}`,
     total: total ? count : undefined,
@@ -216,7 +221,7 @@ async function sendCloudEvents(
  * Streams existing and future events as server-sent events. A browser's `EventSource` reconnects with its original
  * query and the id of the last event that it received.
  */
-function eventStream(events: EventUseCases, request: Request, query: ReadQuery): RouteResponse {
+function eventStream(events: EventUseCases, request: Request, query: ReadQuery): TypedResponse<never> {
   const lastId = request.headers['last-event-id'];
   const isResumed = typeof lastId === 'string' && lastId !== '';
   const begin = { ...readOf(request.names, query), tail: true, nonDurable: true };
@@ -253,7 +258,7 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   });
   const body = (send: Send): Promise<void> =>
     tailAcrossGaps(events, request.caller, terms, sinkOf(send), request.signal);
-  return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: HEARTBEAT };
+  return otherFormat(EVENT_STREAM_TYPE, body, HEARTBEAT);
 }
 
 /** The position of a reader that started with `fromNow` on an empty stream. */

@@ -31,7 +31,7 @@ export const NEW_EVENT: Schema = {
   examples: [{ namespace: '/orders/7', type: 'placed', data: '{"total":42}' }],
 };
 
-export const EVENT: Schema = {
+export const EVENT = {
   type: 'object',
   properties: {
     id: ID,
@@ -40,7 +40,7 @@ export const EVENT: Schema = {
     ...NEW_EVENT_KEYS,
   },
   required: ['id', 'timestamp', 'namespace'],
-};
+} as const satisfies Schema;
 
 /** An event in CloudEvents format. `newEventFromCloudEvent` validates it. */
 export const CLOUD_EVENT: Schema = {

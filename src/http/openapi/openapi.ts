@@ -39,7 +39,7 @@ export function openApiOf(routes: readonly Route[]): Record<string, unknown> {
 }
 
 function operationToJson(method: string, path: string, operation: Operation): Record<string, unknown> {
-  const { call, summary, query = {}, headers = {}, body, answer = NOTHING, otherAnswers } = operation;
+  const { call, summary, query = {}, headers = {}, body, response = NOTHING, otherResponses } = operation;
   const [service = '', name = call] = call.split('/');
   const { id = name.charAt(0).toLowerCase() + name.slice(1) } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, each = '']) => each);
@@ -55,7 +55,7 @@ function operationToJson(method: string, path: string, operation: Operation): Re
     parameters,
     ...(body && { requestBody: { required: true, content: bodiesOf(body) } }),
     responses: {
-      '2XX': { description: 'Success', content: contentOf({ [JSON_TYPE]: answer, ...otherAnswers }) },
+      '2XX': { description: 'Success', content: contentOf({ [JSON_TYPE]: response, ...otherResponses }) },
       ...errorResponsesOf({ method, path, ...operation }),
     },
   };

@@ -1,4 +1,4 @@
-/** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
+/** Response schemas, which define both the OpenAPI document and the result types of the routes. */
 import {
   ACTIONS,
   GROUP_ORDERS,
@@ -14,30 +14,54 @@ import type { Schema } from './schema.js';
 
 type Keys = Readonly<Record<string, Schema>>;
 
-export function object(always: Keys, sometimes: Keys = {}): Schema {
+interface ObjectSchema<Always, Sometimes> {
+  readonly type: 'object';
+  readonly properties: Always & Sometimes;
+  readonly required: readonly (keyof Always & string)[];
+}
+
+interface ListSchema<Item> {
+  readonly type: 'array';
+  readonly items: Item;
+}
+
+interface Described<Type> {
+  readonly type: Type;
+  readonly description: string;
+}
+
+export function object<const Always extends Keys, const Sometimes extends Keys = Record<never, never>>(
+  always: Always,
+  sometimes = {} as Sometimes,
+): NoInfer<ObjectSchema<Always, Sometimes>> {
   return { type: 'object', properties: { ...always, ...sometimes }, required: Object.keys(always) };
 }
 
-export const listOf = (items: Schema): Schema => ({ type: 'array', items });
-const text = (description: string): Schema => ({ type: 'string', description });
-const count = (description: string): Schema => ({ type: 'integer', description });
+export const listOf = <const Item extends Schema>(items: Item): ListSchema<Item> => ({ type: 'array', items });
+const text = (description: string): Described<'string'> => ({ type: 'string', description });
+const count = (description: string): Described<'integer'> => ({ type: 'integer', description });
 
-const TEXT: Schema = { type: 'string' };
+const TEXT = { type: 'string' } as const;
 const TEXTS = listOf(TEXT);
-const COUNT: Schema = { type: 'integer' };
-const FLAG: Schema = { type: 'boolean' };
+const COUNT = { type: 'integer' } as const;
+const FLAG = { type: 'boolean' } as const;
 const ID = text('25-digit event id');
 const TIME = text('ISO 8601, UTC');
 const INCARNATION = text('changes when the stream is recreated, restored or recovered');
 const SECRET = text('returned only once');
 const NEXT = text('path of the next page; absent on the last page');
-const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
+const ORDER = { type: 'string', enum: GROUP_ORDERS } as const;
 const FILTER = object(
   { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG },
   { tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES },
 );
 
-export const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
+export function page<Name extends string, Item extends Schema>(
+  name: Name,
+  item: Item,
+): ObjectSchema<Record<Name, ListSchema<Item>>, { readonly next: typeof NEXT }> {
+  return object({ [name]: listOf(item) } as Record<Name, ListSchema<Item>>, { next: NEXT });
+}
 
 export const NOTHING = object({});
 
@@ -55,24 +79,26 @@ export const PROBLEM: Schema = { ...object({ type: TEXT, title: TEXT, ...FAILURE
 
 // Events
 
-export const APPENDED: Schema = {
-  anyOf: [
-    object(
-      { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
-      {
-        deadLetters: listOf(count('zero-based position in the batch')),
-        replicas: count('number of replicas that had fsynced the batch when it was committed'),
-      },
-    ),
-    object({ nodes: count('number of nodes with a subscriber for the non-durable events') }),
-  ],
-};
+export const RECEIPT = object(
+  { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
+  {
+    deadLetters: listOf(count('zero-based position in the batch')),
+    replicas: count('number of replicas that had fsynced the batch when it was committed'),
+  },
+);
+export const PUBLISHED = object({ nodes: count('number of nodes with a subscriber for the non-durable events') });
+export const APPENDED = {
+  anyOf: [RECEIPT, PUBLISHED],
+} as const;
 
-export const APPENDED_LINE: Schema = {
+export const APPENDED_LINE = {
   anyOf: [object({ line: COUNT, id: ID }, { isDeadLetter: FLAG }), object(FAILURE, { line: COUNT, ...HINTS })],
-};
+} as const;
 
-export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, { next: NEXT, total: COUNT });
+const EVENT_PAGING = { next: NEXT, total: COUNT };
+export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, EVENT_PAGING);
+/** The fields of `EVENTS` that follow the streamed list. */
+export const EVENTS_END = object({ incarnation: INCARNATION }, EVENT_PAGING);
 
 export const SCHEDULED_STATE = object({ state: { type: 'string', enum: ['pending', 'due', 'cancelled'] } });
 export const SCHEDULED = object(
@@ -80,16 +106,20 @@ export const SCHEDULED = object(
   { next: NEXT, total: count('number of pending events; absent if globs or permissions restrict the listing') },
 );
 
+export const TRACED_EVENT = object(
+  { id: ID, timestamp: TIME, namespace: TEXT, depth: COUNT },
+  { parentId: ID, type: TEXT },
+);
 export const TRACE = object({
-  events: listOf(object({ id: ID, timestamp: TIME, namespace: TEXT, depth: COUNT }, { parentId: ID, type: TEXT })),
+  events: listOf(TRACED_EVENT),
   truncated: FLAG,
 });
 
 // Streams
 
-const LIMIT: Schema = { type: ['integer', 'null'] };
-const TEXT_OR_NONE: Schema = { type: ['string', 'null'] };
-const LAG: Schema = { type: ['integer', 'null'], description: 'lag in log entries; null if no leader is reachable' };
+const LIMIT = { type: ['integer', 'null'] } as const;
+const TEXT_OR_NONE = { type: ['string', 'null'] } as const;
+const LAG = { type: ['integer', 'null'], description: 'lag in log entries; null if no leader is reachable' } as const;
 
 export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
 export const STREAMS = page('streams', STREAM_SUMMARY);
@@ -125,7 +155,8 @@ export const RETENTION_PREVIEW = object({
   retainedEvents: count('events that would remain afterwards'),
 });
 
-export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
+export const NAMESPACE = object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID });
+export const NAMESPACES = page('namespaces', NAMESPACE);
 
 export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('log index at creation') });
 export const CHANNELS = page('channels', CHANNEL);
@@ -133,7 +164,7 @@ export const CHANNELS = page('channels', CHANNEL);
 // Consumer groups and webhooks
 
 const DELIVERING = { filter: FILTER, order: ORDER, ...mapSettings(SHARED_SETTING_NAMES, () => COUNT) };
-const ORDER_BY: Keys = { orderBy: listOf(object({}, { namespace: text('a template'), tag: text('a tag prefix') })) };
+const ORDER_BY = { orderBy: listOf(object({}, { namespace: text('a template'), tag: text('a tag prefix') })) } as const;
 const PROGRESS = {
   lag: count('events after the position, matching or not'),
   backlog: count('matching events that are not yet settled'),
@@ -161,8 +192,9 @@ export const GROUP = object({
   members: listOf(object({ address: TEXT, inFlight: COUNT }, { name: TEXT })),
 });
 export const GROUPS = page('groups', GROUP);
-export const DELIVERIES = object({ deliveries: listOf(object({ deliveryId: COUNT, attempt: COUNT, event: EVENT })) });
-const JOB = object(
+export const DELIVERY = object({ deliveryId: COUNT, attempt: COUNT, event: EVENT });
+export const DELIVERIES = object({ deliveries: listOf(DELIVERY) });
+export const JOB = object(
   {
     id: ID,
     namespace: TEXT,
@@ -176,10 +208,11 @@ const JOB = object(
 );
 export const JOBS = object({ jobs: listOf(JOB) });
 export const CHANGED_JOBS = object({ count: COUNT });
-export const PARKED = page('parked', object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME }));
+export const PARKED_EVENT = object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME });
+export const PARKED = page('parked', PARKED_EVENT);
 export const UNPARKED = object({ count: COUNT });
 
-const WEBHOOK_KEYS: Keys = {
+const WEBHOOK_KEYS = {
   name: TEXT,
   url: TEXT,
   pausedFor: text('reason for the pause; empty if running'),
@@ -192,9 +225,11 @@ const WEBHOOK_KEYS: Keys = {
   uniqueIds: FLAG,
   ...DELIVERING,
   ...PROGRESS,
-};
+} as const;
 
-const CREATOR: Keys = { createdBy: text('such as "API key shop"; shown only to that account and to administrators') };
+const CREATOR = {
+  createdBy: text('such as "API key shop"; shown only to that account and to administrators'),
+} as const;
 
 export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDER_BY, ...CREATOR });
 export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDER_BY, ...CREATOR });
@@ -264,7 +299,7 @@ export const KEYS = page('keys', ACCOUNT);
 export const USERS = page('users', ACCOUNT);
 export const TOKEN = object({ token: TEXT, expires: TIME });
 
-const QUARANTINED_REPLICA = object({
+export const QUARANTINED_REPLICA = object({
   stream: text('empty for the cluster metadata, or if the node does not know the name yet'),
   group: count('the Raft group; 0 holds the cluster metadata'),
   state: { ...text('whether a majority has admitted the replacement'), enum: ['waiting', 'catching-up'] },
@@ -273,7 +308,7 @@ const QUARANTINED_REPLICA = object({
   sinceMs: count('Unix time in milliseconds'),
 });
 
-const NODE = object({
+export const NODE = object({
   actorId: COUNT,
   address: TEXT,
   reachable: FLAG,
@@ -311,24 +346,24 @@ const ERASURE_FIELDS = {
   complete: { ...FLAG, description: 'false if it is running or was interrupted' },
 };
 
-export const ERASED: Schema = {
+export const ERASED = {
   ...object(ERASED_COUNTS, ERASURE_FIELDS),
   description: 'a dry run has only the counts',
-};
+} as const;
 
-export const ERASURES = page('erasures', object({ ...ERASURE_FIELDS, ...ERASED_COUNTS }));
+export const ERASURE = object({ ...ERASURE_FIELDS, ...ERASED_COUNTS });
+export const ERASURES = page('erasures', ERASURE);
 
+export const REPLICA_PURGE = object({
+  actorId: COUNT,
+  reachable: FLAG,
+  hiddenThrough: count('the replica hides every erasure whose lastIndex is at most this'),
+  purgedThrough: count('the same, for the erasures that are gone from its files'),
+  processedBytes: count('log bytes that the running purge has read or rewritten'),
+  problem: text('why the purge is delayed; empty if it is not'),
+});
 export const PURGE_PROGRESS = object({
-  replicas: listOf(
-    object({
-      actorId: COUNT,
-      reachable: FLAG,
-      hiddenThrough: count('the replica hides every erasure whose lastIndex is at most this'),
-      purgedThrough: count('the same, for the erasures that are gone from its files'),
-      processedBytes: count('log bytes that the running purge has read or rewritten'),
-      problem: text('why the purge is delayed; empty if it is not'),
-    }),
-  ),
+  replicas: listOf(REPLICA_PURGE),
 });
 
 export const ERASED_RANGES = object(

@@ -50,7 +50,7 @@ export type ValueOf<S> = S extends { readonly enum: readonly (infer Each)[] }
 
 type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]> };
 
-type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
+export type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
 
 /** Validates a value against a schema. Throws INVALID_ARGUMENT with the path of the invalid part under `field`. */
 export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {

@@ -1,12 +1,16 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js';
 import { checkTokenLimits, emptyListWarning, grantsFrom } from '../../event/index.js';
 import type { ApiKey, User } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Revocation, Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
-import { apiRoute, json, type Route, type RouteResponse } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
+import { created } from './typed-response.js';
 
 const NAMES = { type: 'array', items: { type: 'string' } } as const;
 
@@ -89,46 +93,44 @@ export function keyRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/keys',
-      { call: 'AccessService/ListApiKeys', summary: 'List API keys', answer: answers.KEYS, query: PAGE_QUERY },
+      OPERATIONS.listApiKeys,
+      { summary: 'List API keys', response: responses.KEYS, query: PAGE_QUERY },
       async ({ caller, publicPath, query: text }, query) => {
         const { items, next } = linkedPage(await access.apiKeys(caller), query, nextPath(publicPath, text));
-        return json(200, { keys: items.map(accountToJson), next });
+        return { keys: items.map(accountToJson), next };
       },
     ),
     apiRoute(
       'POST',
       '/v1/keys',
+      OPERATIONS.createApiKey,
       {
-        call: 'AccessService/CreateApiKey',
         summary: 'Create an API key and return its secret',
-        answer: answers.KEY_WITH_SECRET,
+        response: responses.KEY_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_KEY },
       },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...key } = await body.json(NEW_KEY);
         const request = { ...key, permissions: grantsFrom(permissions), rateLimits };
         const { apiKey, secret } = await access.createApiKey(caller, request);
-        return granted({ ...accountToJson(apiKey), secret }, emptyListWarning(permissions, 'account'));
+        return created({ ...accountToJson(apiKey), secret }, emptyListWarning(permissions, 'account'));
       },
     ),
     apiRoute(
       'GET',
       '/v1/keys/{name}',
-      { call: 'AccessService/GetApiKey', summary: "Get an API key's permissions", answer: answers.ACCOUNT },
-      async ({ caller, names }) => json(200, accountToJson(await access.apiKey(caller, names['name'] ?? ''))),
+      OPERATIONS.getApiKey,
+      { summary: "Get an API key's permissions", response: responses.ACCOUNT },
+      async ({ caller, names }) => accountToJson(await access.apiKey(caller, names.name)),
     ),
     apiRoute(
       'POST',
       '/v1/keys/{name}/secret',
-      {
-        call: 'AccessService/RotateApiKey',
-        summary: "Rotate an API key's secret",
-        answer: answers.NEW_SECRET,
-        body: { [JSON_TYPE]: ROTATION },
-      },
+      OPERATIONS.rotateApiKey,
+      { summary: "Rotate an API key's secret", response: responses.NEW_SECRET, body: { [JSON_TYPE]: ROTATION } },
       async ({ caller, names, body }) => {
         const { overlapMs = LIMITS.secretOverlapMs } = await body.json(ROTATION);
-        return json(200, { secret: await access.rotateApiKey(caller, { name: names['name'] ?? '', overlapMs }) });
+        return { secret: await access.rotateApiKey(caller, { name: names.name, overlapMs }) };
       },
     ),
     removalRoute(access, 'key'),
@@ -140,60 +142,55 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/users',
-      { call: 'AccessService/ListUsers', summary: 'List users', answer: answers.USERS, query: PAGE_QUERY },
+      OPERATIONS.listUsers,
+      { summary: 'List users', response: responses.USERS, query: PAGE_QUERY },
       async ({ caller, publicPath, query: text }, query) => {
         const { items, next } = linkedPage(await access.users(caller), query, nextPath(publicPath, text));
-        return json(200, { users: items.map(accountToJson), next });
+        return { users: items.map(accountToJson), next };
       },
     ),
     apiRoute(
       'POST',
       '/v1/users',
-      {
-        call: 'AccessService/CreateUser',
-        summary: 'Create a user',
-        answer: answers.ACCOUNT,
-        body: { [JSON_TYPE]: NEW_USER },
-      },
+      OPERATIONS.createUser,
+      { summary: 'Create a user', response: responses.ACCOUNT, body: { [JSON_TYPE]: NEW_USER } },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
         const request = { ...user, permissions: grantsFrom(permissions), rateLimits };
-        const created = await access.createUser(caller, request);
-        return granted(accountToJson(created), emptyListWarning(permissions, 'account'));
+        const account = await access.createUser(caller, request);
+        return created(accountToJson(account), emptyListWarning(permissions, 'account'));
       },
     ),
     apiRoute(
       'GET',
       '/v1/users/{name}',
-      { call: 'AccessService/GetUser', summary: "Get a user's permissions", answer: answers.ACCOUNT },
-      async ({ caller, names }) => json(200, accountToJson(await access.user(caller, names['name'] ?? ''))),
+      OPERATIONS.getUser,
+      { summary: "Get a user's permissions", response: responses.ACCOUNT },
+      async ({ caller, names }) => accountToJson(await access.user(caller, names.name)),
     ),
     apiRoute(
       'PATCH',
       '/v1/users/{name}',
-      {
-        call: 'AccessService/SetPassword',
-        summary: "Reset a user's password and invalidate their tokens",
-        body: { [JSON_TYPE]: NEW_PASSWORD },
-      },
+      OPERATIONS.setPassword,
+      { summary: "Reset a user's password and invalidate their tokens", body: { [JSON_TYPE]: NEW_PASSWORD } },
       async ({ caller, names, body }) => {
         const { password } = await body.json(NEW_PASSWORD);
-        await access.setPassword(caller, { name: names['name'] ?? '', password });
-        return json(200, {});
+        await access.setPassword(caller, { name: names.name, password });
+        return {};
       },
     ),
     apiRoute(
       'POST',
       '/v1/password',
+      OPERATIONS.changePassword,
       {
-        call: 'AccessService/ChangePassword',
         summary: 'Change your password and invalidate your tokens',
         isOpen: true,
         body: { [JSON_TYPE]: CHANGED_PASSWORD },
       },
       async ({ caller, body, address }) => {
         await access.changePassword(caller, await body.json(CHANGED_PASSWORD), address);
-        return json(200, {});
+        return {};
       },
     ),
     removalRoute(access, 'user'),
@@ -205,10 +202,10 @@ export function tokenRoutes({ tokens }: Service): Route[] {
     apiRoute(
       'POST',
       '/v1/tokens',
+      OPERATIONS.createToken,
       {
-        call: 'AccessService/CreateToken',
         summary: 'Log in with a password, or create a token for the caller',
-        answer: answers.TOKEN,
+        response: responses.TOKEN,
         isOpen: true,
         body: { [JSON_TYPE]: NEW_TOKEN },
       },
@@ -217,40 +214,47 @@ export function tokenRoutes({ tokens }: Service): Route[] {
         const request = { ...asked, permissions: permissions && grantsFrom(permissions) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
         const expires = new Date(expiresMs).toISOString();
-        return granted({ token, expires }, emptyListWarning(permissions ?? [], 'token'));
+        return created({ token, expires }, emptyListWarning(permissions ?? [], 'token'));
       },
     ),
   ];
 }
 
-function granted(value: unknown, warning: string | undefined): RouteResponse {
-  return { warning, ...json(201, value) };
-}
-
 /** Omits the secret and password hashes. */
-function accountToJson({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): Record<string, unknown> {
-  return { name, permissions, rateLimits: rateLimits.map(formatRateLimit), created: new Date(createdMs).toISOString() };
+function accountToJson({
+  name,
+  permissions,
+  rateLimits = [],
+  createdMs,
+}: ApiKey | User): Json<typeof responses.ACCOUNT> {
+  return jsonOf(responses.ACCOUNT, {
+    name,
+    permissions,
+    rateLimits: rateLimits.map(formatRateLimit),
+    created: new Date(createdMs).toISOString(),
+  });
 }
 
 function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
-  const described =
-    kind === 'key'
-      ? ({ call: 'AccessService/RevokeApiKey', summary: 'Revoke an API key' } as const)
-      : ({ call: 'AccessService/DeleteUser', summary: 'Delete a user' } as const);
+  const [entry, summary] =
+    kind === 'key' ? [OPERATIONS.revokeApiKey, 'Revoke an API key'] : [OPERATIONS.deleteUser, 'Delete a user'];
   return apiRoute(
     'DELETE',
     `/v1/${kind}s/{name}`,
-    { ...described, answer: answers.REVOCATION, query: REVOCATION_QUERY },
+    entry,
+    { summary, response: responses.REVOCATION, query: REVOCATION_QUERY },
     async ({ caller, names, body }, query) => {
       body.subject = query;
-      return json(
-        200,
-        revocationToJson(await access.removeAccount(caller, { kind, name: names['name'] ?? '', ...query })),
-      );
+      return revocationToJson(await access.removeAccount(caller, { kind, name: names.name, ...query }));
     },
   );
 }
 
-function revocationToJson({ webhooks, uncheckedStreams }: Revocation): Partial<Revocation> {
-  return { ...(webhooks.length > 0 && { webhooks }), ...(uncheckedStreams.length > 0 && { uncheckedStreams }) };
+function revocationToJson(revocation: Revocation): Json<typeof responses.REVOCATION> {
+  const { uncheckedStreams } = revocation;
+  const webhooks = revocation.webhooks.map(({ stream, name, url, paused }) => ({ stream, name, url, paused }));
+  return jsonOf(responses.REVOCATION, {
+    ...(webhooks.length > 0 && { webhooks }),
+    ...(uncheckedStreams.length > 0 && { uncheckedStreams }),
+  });
 }

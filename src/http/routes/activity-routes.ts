@@ -1,6 +1,8 @@
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
 import { listOf, object } from '../openapi/response-schemas.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 
 const BUCKET = object({
   maxUs: { type: ['integer', 'null'], description: 'upper bound in microseconds; null in the last bucket' },
@@ -31,13 +33,24 @@ export function activityRoutes({ activity }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/cluster/activity',
-      {
-        call: 'ClusterService/GetStatus',
-        id: 'getActivity',
-        summary: 'Get the traffic, replica lag and disk space of every node',
-        answer: ACTIVITY,
+      OPERATIONS.getStatus,
+      { id: 'getActivity', summary: 'Get the traffic, replica lag and disk space of every node', response: ACTIVITY },
+      async ({ caller }) => {
+        const { nodes, unavailableStreams } = await activity.get(caller);
+        return {
+          nodes: nodes.map((node) => ({
+            actorId: node.actorId,
+            uptimeMs: node.uptimeMs,
+            eventsIn: node.eventsIn,
+            eventsOut: node.eventsOut,
+            appendLatency: node.appendLatency,
+            replicaLag: node.replicaLag,
+            diskFreeBytes: node.diskFreeBytes,
+            diskMinFreeBytes: node.diskMinFreeBytes,
+          })),
+          unavailableStreams: { count: unavailableStreams.count, names: unavailableStreams.names },
+        };
       },
-      async ({ caller }) => json(200, await activity.get(caller)),
     ),
   ];
 }

@@ -1,17 +1,51 @@
-import type { Service } from '../../service/index.js';
-import * as answers from '../openapi/response-schemas.js';
-import { apiRoute, json, type Route } from './route.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { NodeStatus, Service } from '../../service/index.js';
+import type { proto } from '../../wire/index.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
+import type { ValueOf } from '../openapi/schema.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 
 export function clusterRoutes({ cluster }: Service): Route[] {
   return [
     apiRoute(
       'GET',
       '/v1/cluster',
-      { call: 'ClusterService/GetStatus', summary: 'Get the cluster status', answer: answers.CLUSTER },
+      OPERATIONS.getStatus,
+      { summary: 'Get the cluster status', response: responses.CLUSTER },
       async ({ caller }) => {
-        const { actor: actorId, ...status } = await cluster.status(caller);
-        return json(200, { ...status, actorId });
+        const { clusterId, activeVersion, nodes, actor } = await cluster.status(caller);
+        return { clusterId, activeVersion, nodes: nodes.map(nodeToJson), actorId: actor };
       },
     ),
   ];
+}
+
+function nodeToJson(node: NodeStatus): Json<typeof responses.NODE> {
+  return jsonOf(responses.NODE, {
+    actorId: node.actorId,
+    address: node.address,
+    role: node.role,
+    term: node.term,
+    commitIndex: node.commitIndex,
+    lastIndex: node.lastIndex,
+    lag: node.lag,
+    streams: node.streams,
+    ledStreams: node.ledStreams,
+    leaderlessStreams: node.leaderlessStreams,
+    reachable: node.reachable,
+    version: node.version,
+    storedBytes: node.storedBytes,
+    drained: node.drained,
+    away: node.away,
+    quarantinedReplicas: node.quarantinedReplicas.map(quarantinedToJson),
+  });
+}
+
+function quarantinedToJson(replica: proto.QuarantinedReplica): Json<typeof responses.QUARANTINED_REPLICA> {
+  const { stream, group, reason, path, sinceMs } = replica;
+  // The protocol carries the state as a plain string.
+  const state = replica.state as ValueOf<typeof responses.QUARANTINED_REPLICA>['state'];
+  return jsonOf(responses.QUARANTINED_REPLICA, { stream, group, state, reason, path, sinceMs });
 }

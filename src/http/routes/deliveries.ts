@@ -1,5 +1,7 @@
 import type { Delivery, Settlement } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
+import { DELIVERY } from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 
 const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
@@ -32,8 +34,8 @@ export const ANSWERS = {
   },
 } as const satisfies Schema;
 
-export function deliveryToJson({ id, attempt, event }: Delivery): Record<string, unknown> {
-  return { deliveryId: id, attempt, event: eventToJson(event) };
+export function deliveryToJson({ id, attempt, event }: Delivery): Json<typeof DELIVERY> {
+  return jsonOf(DELIVERY, { deliveryId: id, attempt, event: eventToJson(event) });
 }
 
 export function settlementOf({

@@ -1,8 +1,12 @@
+import type { Finding } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 
-const FINDING: Schema = {
+const FINDING = {
   type: 'object',
   properties: {
     check: { type: 'string', description: 'name of the check, such as quorum' },
@@ -13,7 +17,7 @@ const FINDING: Schema = {
     command: { type: 'string', description: 'shell command to run next' },
   },
   required: ['check', 'severity', 'evidence', 'command'],
-};
+} as const satisfies Schema;
 
 export function diagnosticsRoutes({ diagnostics }: Service): Route[] {
   const description = 'how long an event may wait for a consumer group or projection (default: 60000)';
@@ -21,13 +25,23 @@ export function diagnosticsRoutes({ diagnostics }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/diagnostics',
+      OPERATIONS.getDiagnostics,
       {
-        call: 'DiagnosticsService/GetDiagnostics',
         summary: 'Check the health of the cluster',
         query: { stalledAfterMs: { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER, description } },
-        answer: { type: 'object', properties: { findings: { type: 'array', items: FINDING } }, required: ['findings'] },
+        response: {
+          type: 'object',
+          properties: { findings: { type: 'array', items: FINDING } },
+          required: ['findings'],
+        },
       },
-      async ({ caller }, query) => json(200, { findings: (await diagnostics.diagnose(caller, query)).findings }),
+      async ({ caller }, query) => ({
+        findings: (await diagnostics.diagnose(caller, query)).findings.map(findingToJson),
+      }),
     ),
   ];
+}
+
+function findingToJson({ check, severity, node, stream, evidence, command }: Finding): Json<typeof FINDING> {
+  return jsonOf(FINDING, { check, severity, node, stream, evidence, command });
 }

@@ -1,11 +1,14 @@
 import { CounterSet } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
 import type { proto } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
+import { apiRoute } from './api-route.js';
 import { FILTER } from './group-routes.js';
-import { apiRoute, json, type Route } from './route.js';
+import type { Route } from './route.js';
 
 const ERASURES = '/v1/streams/{stream}/erasures';
 
@@ -34,68 +37,65 @@ export function erasureRoutes({ erasures }: Service): Route[] {
     apiRoute(
       'POST',
       ERASURES,
-      {
-        call: 'ErasureService/Erase',
-        summary: 'Permanently erase events',
-        answer: answers.ERASED,
-        body: { [JSON_TYPE]: ERASE },
-      },
-      async ({ caller, names: { stream = '' }, body }) => {
+      OPERATIONS.erase,
+      { summary: 'Permanently erase events', response: responses.ERASED, body: { [JSON_TYPE]: ERASE } },
+      async ({ caller, names: { stream }, body }) => {
         const request = await body.json(ERASE);
         const { erasure } = await erasures.erase(caller, { stream, ...request });
         const { events, copies } = erasure;
-        return json(200, request.dryRun === true ? { events, copies } : erasureToJson(erasure));
+        return request.dryRun === true ? { events, copies } : erasureToJson(erasure);
       },
     ),
     apiRoute(
       'GET',
       ERASURES,
-      {
-        call: 'ErasureService/ListErasures',
-        summary: 'List erasures, newest first',
-        answer: answers.ERASURES,
-        query: { before: CURSOR },
-      },
-      async ({ caller, names: { stream = '' }, publicPath, signal }, { before }) => {
+      OPERATIONS.listErasures,
+      { summary: 'List erasures, newest first', response: responses.ERASURES, query: { before: CURSOR } },
+      async ({ caller, names: { stream }, publicPath, signal }, { before }) => {
         const page = await erasures.list(caller, { stream, before }, signal);
         const next = page.more ? `${publicPath}?before=${page.erasures.at(-1)?.id}` : undefined;
-        return json(200, { erasures: page.erasures.map(erasureToJson), next });
+        return { erasures: page.erasures.map(erasureToJson), next };
       },
     ),
     apiRoute(
       'GET',
       `${ERASURES}/progress`,
-      {
-        call: 'ErasureService/GetPurgeProgress',
-        summary: 'Get how far each replica has purged',
-        answer: answers.PURGE_PROGRESS,
-      },
-      async ({ caller, names: { stream = '' }, signal }) =>
-        json(200, { replicas: await erasures.progress(caller, { stream }, signal) }),
+      OPERATIONS.getPurgeProgress,
+      { summary: 'Get how far each replica has purged', response: responses.PURGE_PROGRESS },
+      async ({ caller, names: { stream }, signal }) => ({
+        replicas: (await erasures.progress(caller, { stream }, signal)).map(purgeToJson),
+      }),
     ),
     apiRoute(
       'GET',
       `${ERASURES}/export`,
+      OPERATIONS.exportErasures,
       {
-        call: 'ErasureService/ExportErasures',
         summary: 'List the erased events, for restoring older backups',
-        answer: answers.ERASED_RANGES,
+        response: responses.ERASED_RANGES,
         query: { from: CURSOR, incarnation: ERASE.properties.incarnation },
       },
-      async ({ caller, names: { stream = '' }, publicPath, signal }, query) => {
+      async ({ caller, names: { stream }, publicPath, signal }, query) => {
         const page = await erasures.export(caller, { stream, from: 0, incarnation: '', ...query }, signal);
         const { incarnation } = page;
-        return json(200, {
+        return {
           incarnation,
           ranges: [...CounterSet.decode(page.deltas).ranges()],
           incomplete: page.removed || undefined,
           next: page.next === 0 ? undefined : `${publicPath}?from=${page.next}&incarnation=${incarnation}`,
-        });
+        };
       },
     ),
   ];
 }
 
-function erasureToJson({ timeMs, ...erasure }: proto.Erasure): object {
-  return { ...erasure, time: new Date(timeMs).toISOString() };
+function erasureToJson(erasure: proto.Erasure): Json<typeof responses.ERASURE> {
+  const { complete, id, lastIndex, events, copies, account, reason } = erasure;
+  const time = new Date(erasure.timeMs).toISOString();
+  return jsonOf(responses.ERASURE, { complete, id, lastIndex, events, copies, account, reason, time });
+}
+
+function purgeToJson(purge: proto.ReplicaPurge): Json<typeof responses.REPLICA_PURGE> {
+  const { actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem } = purge;
+  return jsonOf(responses.REPLICA_PURGE, { actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem });
 }

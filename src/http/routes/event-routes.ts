@@ -1,5 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service, TracedEvent } from '../../service/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { append } from '../events/append.js';
@@ -7,8 +8,11 @@ import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
 import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.js';
 import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.js';
-import * as answers from '../openapi/response-schemas.js';
-import { apiRoute, JsonList, json, type Route, type Send } from './route.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
+import { streamedList } from './typed-response.js';
 
 const TRACE_QUERY = {
   up: { type: 'boolean', description: 'return ancestors instead of descendants' },
@@ -39,35 +43,35 @@ export function eventRoutes({ events, traces }: Service): Route[] {
     apiRoute(
       'POST',
       '/v1/streams/{stream}/events',
+      OPERATIONS.append,
       {
-        call: 'EventService/Append',
         summary: 'Append one event, an array of events or NDJSON',
-        answer: answers.APPENDED,
+        response: responses.APPENDED,
         query: APPEND_QUERY,
         headers: APPEND_HEADERS,
         body: {
-          [JSON_TYPE]: { anyOf: [NEW_EVENT, answers.listOf(NEW_EVENT)] },
+          [JSON_TYPE]: { anyOf: [NEW_EVENT, responses.listOf(NEW_EVENT)] },
           [NDJSON_TYPE]: NEW_EVENT,
           [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
-          [CLOUD_EVENTS_TYPE]: answers.listOf(CLOUD_EVENT),
+          [CLOUD_EVENTS_TYPE]: responses.listOf(CLOUD_EVENT),
         },
-        otherAnswers: { [NDJSON_TYPE]: answers.APPENDED_LINE },
+        otherResponses: { [NDJSON_TYPE]: responses.APPENDED_LINE },
       },
       (request, query) => append(events, request, query),
     ),
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events',
+      OPERATIONS.read,
       {
-        call: 'EventService/Read',
         summary: 'Read a page of events, or follow them as server-sent events (SSE)',
-        answer: answers.EVENTS,
+        response: responses.EVENTS,
         query: EVENTS_QUERY,
         headers: { 'Last-Event-ID': { type: 'string', description: 'SSE only: resume after this event' } },
-        otherAnswers: {
+        otherResponses: {
           [NDJSON_TYPE]: EVENT,
           [EVENT_STREAM_TYPE]: { type: 'string', description: 'each message contains one event as JSON' },
-          [CLOUD_EVENTS_TYPE]: answers.listOf(CLOUD_EVENT),
+          [CLOUD_EVENTS_TYPE]: responses.listOf(CLOUD_EVENT),
         },
       },
       async (request, query) => read(events, request, query),
@@ -75,43 +79,40 @@ export function eventRoutes({ events, traces }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events/{id}',
-      { call: 'EventService/Get', summary: 'Get an event', answer: EVENT },
+      OPERATIONS.getEvent,
+      { summary: 'Get an event', response: EVENT },
       async ({ caller, names, signal }) => {
-        const { stream = '', id = '' } = names;
-        return json(200, eventToJson(await events.get(caller, { stream, id }, signal)));
+        const { stream, id } = names;
+        return eventToJson(await events.get(caller, { stream, id }, signal));
       },
     ),
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events/{id}/trace',
-      {
-        call: 'TraceService/Trace',
-        summary: "Trace an event's descendants or ancestors",
-        answer: answers.TRACE,
-        query: TRACE_QUERY,
-      },
+      OPERATIONS.trace,
+      { summary: "Trace an event's descendants or ancestors", response: responses.TRACE, query: TRACE_QUERY },
       async ({ caller, names, signal }, query) => {
-        const { stream = '', id = '' } = names;
-        const body = async (send: Send): Promise<void> => {
-          const list = new JsonList('events', send);
+        const { stream, id } = names;
+        return streamedList('events', tracedToJson, async (list) => {
           let truncated = false;
           for await (const part of traces.trace(caller, { stream, id, ...query }, signal)) {
             truncated = part.truncated;
-            await list.add(part.events.map(tracedToJson));
+            await list.add(part.events);
           }
-          await list.end({ truncated });
-        };
-        return { status: 200, contentType: JSON_TYPE, body };
+          return { truncated };
+        });
       },
     ),
   ];
 }
 
-function tracedToJson({ id, parentId, timestampMs, ...event }: TracedEvent): Record<string, unknown> {
-  return {
-    id: formatEventId(id),
-    ...(parentId && { parentId: formatEventId(parentId) }),
-    timestamp: new Date(timestampMs).toISOString(),
-    ...event,
-  };
+function tracedToJson(event: TracedEvent): Json<typeof responses.TRACED_EVENT> {
+  return jsonOf(responses.TRACED_EVENT, {
+    id: formatEventId(event.id),
+    parentId: event.parentId && formatEventId(event.parentId),
+    timestamp: new Date(event.timestampMs).toISOString(),
+    namespace: event.namespace,
+    type: event.type,
+    depth: event.depth,
+  });
 }

@@ -1,16 +1,21 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
+import type { Channel } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
 import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
 import { ANY_OF, checkIncluded, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
+import { apiRoute } from './api-route.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
-import { apiRoute, json, type Request, type Route } from './route.js';
+import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
+import { created } from './typed-response.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1 } as const;
@@ -107,57 +112,43 @@ const UNPARK_QUERY = {
 const CHANNELS = '/v1/streams/{stream}/channels';
 const GROUPS = '/v1/streams/{stream}/groups';
 
-/** Returns the stream name and the consumer group or channel name. Names that are not in the path are empty. */
-export function named({ stream = '', name = '' }: Request['names']): {
-  readonly stream: string;
-  readonly name: string;
-} {
-  return { stream, name };
-}
-
 export function channelRoutes({ channels }: Service): Route[] {
   return [
     apiRoute(
       'GET',
       CHANNELS,
-      {
-        call: 'ChannelService/ListChannels',
-        summary: 'List channels',
-        answer: answers.CHANNELS,
-        query: PAGE_QUERY,
-      },
+      OPERATIONS.listChannels,
+      { summary: 'List channels', response: responses.CHANNELS, query: PAGE_QUERY },
       async ({ caller, names, publicPath, query: text, signal }, query) => {
-        const { stream } = named(names);
+        const { stream } = names;
         const path = nextPath(publicPath, text);
         const { items, next } = linkedPage(await channels.list(caller, { stream }, signal), query, path);
-        return json(200, { channels: items, next });
+        return { channels: items.map(channelToJson), next };
       },
     ),
     apiRoute(
       'POST',
       CHANNELS,
-      {
-        call: 'ChannelService/CreateChannel',
-        summary: 'Create a channel',
-        answer: answers.CHANNEL,
-        body: { [JSON_TYPE]: NEW_CHANNEL },
-      },
+      OPERATIONS.createChannel,
+      { summary: 'Create a channel', response: responses.CHANNEL, body: { [JSON_TYPE]: NEW_CHANNEL } },
       async ({ caller, names, body }) =>
-        json(201, await channels.create(caller, { ...named(names), ...(await body.json(NEW_CHANNEL)) })),
+        created(channelToJson(await channels.create(caller, { ...names, ...(await body.json(NEW_CHANNEL)) }))),
     ),
     apiRoute(
       'GET',
       `${CHANNELS}/{name}`,
-      { call: 'ChannelService/GetChannel', summary: 'Get a channel', answer: answers.CHANNEL },
-      async ({ caller, names, signal }) => json(200, await channels.show(caller, named(names), signal)),
+      OPERATIONS.getChannel,
+      { summary: 'Get a channel', response: responses.CHANNEL },
+      async ({ caller, names, signal }) => channelToJson(await channels.show(caller, names, signal)),
     ),
     apiRoute(
       'DELETE',
       `${CHANNELS}/{name}`,
-      { call: 'ChannelService/DeleteChannel', summary: 'Delete a channel' },
+      OPERATIONS.deleteChannel,
+      { summary: 'Delete a channel' },
       async ({ caller, names }) => {
-        await channels.delete(caller, named(names));
-        return json(200, {});
+        await channels.delete(caller, names);
+        return {};
       },
     ),
   ];
@@ -168,65 +159,55 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'GET',
       GROUPS,
-      {
-        call: 'GroupService/ListGroups',
-        summary: 'List consumer groups',
-        answer: answers.GROUPS,
-        query: PAGE_QUERY,
-      },
+      OPERATIONS.listGroups,
+      { summary: 'List consumer groups', response: responses.GROUPS, query: PAGE_QUERY },
       async ({ caller, names, publicPath, query: text }, query) => {
-        const { stream } = named(names);
+        const { stream } = names;
         const path = nextPath(publicPath, text);
         const { items, next } = linkedPage(await groups.list(caller, { stream }), query, path);
-        return json(200, { groups: items.map(groupToJson), next });
+        return { groups: items.map(groupToJson), next };
       },
     ),
     apiRoute(
       'POST',
       GROUPS,
-      {
-        call: 'GroupService/CreateGroup',
-        summary: 'Create a consumer group',
-        answer: answers.GROUP,
-        body: { [JSON_TYPE]: NEW_GROUP },
-      },
+      OPERATIONS.createGroup,
+      { summary: 'Create a consumer group', response: responses.GROUP, body: { [JSON_TYPE]: NEW_GROUP } },
       async ({ caller, names, body }) => {
         const { name, settings = {}, ...start } = await body.json(NEW_GROUP);
-        const request = { ...named(names), name, settings, start: startOf(start) };
-        return json(201, groupToJson(await groups.create(caller, request)));
+        const request = { ...names, name, settings, start: startOf(start) };
+        return created(groupToJson(await groups.create(caller, request)));
       },
     ),
     apiRoute(
       'GET',
       `${GROUPS}/{name}`,
-      {
-        call: 'GroupService/GetGroup',
-        summary: "Get a consumer group's progress and consumers",
-        answer: answers.GROUP,
-      },
-      async ({ caller, names }) => json(200, groupToJson(await groups.show(caller, named(names)))),
+      OPERATIONS.getGroup,
+      { summary: "Get a consumer group's progress and consumers", response: responses.GROUP },
+      async ({ caller, names }) => groupToJson(await groups.show(caller, names)),
     ),
     apiRoute(
       'PATCH',
       `${GROUPS}/{name}`,
+      OPERATIONS.setGroup,
       {
-        call: 'GroupService/SetGroup',
         summary: 'Update a consumer group; omitted settings are unchanged',
-        answer: answers.GROUP,
+        response: responses.GROUP,
         body: { [JSON_TYPE]: GROUP_CHANGES },
       },
       async ({ caller, names, body }) => {
         const settings = await body.json(GROUP_CHANGES);
-        return json(200, groupToJson(await groups.change(caller, { ...named(names), settings })));
+        return groupToJson(await groups.change(caller, { ...names, settings }));
       },
     ),
     apiRoute(
       'DELETE',
       `${GROUPS}/{name}`,
-      { call: 'GroupService/DeleteGroup', summary: 'Delete a consumer group' },
+      OPERATIONS.deleteGroup,
+      { summary: 'Delete a consumer group' },
       async ({ caller, names }) => {
-        await groups.delete(caller, named(names));
-        return json(200, {});
+        await groups.delete(caller, names);
+        return {};
       },
     ),
     resetRoute(groups),
@@ -241,14 +222,16 @@ function pauseRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'POST',
       `${GROUPS}/{name}/pause`,
-      { call: 'GroupService/PauseGroup', summary: 'Pause a consumer group', answer: answers.GROUP },
-      async ({ caller, names }) => json(200, groupToJson(await groups.pause(caller, named(names)))),
+      OPERATIONS.pauseGroup,
+      { summary: 'Pause a consumer group', response: responses.GROUP },
+      async ({ caller, names }) => groupToJson(await groups.pause(caller, names)),
     ),
     apiRoute(
       'POST',
       `${GROUPS}/{name}/resume`,
-      { call: 'GroupService/ResumeGroup', summary: 'Resume a consumer group', answer: answers.GROUP },
-      async ({ caller, names }) => json(200, groupToJson(await groups.resume(caller, named(names)))),
+      OPERATIONS.resumeGroup,
+      { summary: 'Resume a consumer group', response: responses.GROUP },
+      async ({ caller, names }) => groupToJson(await groups.resume(caller, names)),
     ),
   ];
 }
@@ -257,15 +240,11 @@ function resetRoute(groups: Service['groups']): Route {
   return apiRoute(
     'POST',
     `${GROUPS}/{name}/reset`,
-    {
-      call: 'GroupService/ResetGroup',
-      summary: "Reset a consumer group's position",
-      answer: answers.GROUP,
-      body: { [JSON_TYPE]: RESET },
-    },
+    OPERATIONS.resetGroup,
+    { summary: "Reset a consumer group's position", response: responses.GROUP, body: { [JSON_TYPE]: RESET } },
     async ({ caller, names, body }) => {
       const start = startOf(await body.json(RESET));
-      return json(200, groupToJson(await groups.reset(caller, { ...named(names), start })));
+      return groupToJson(await groups.reset(caller, { ...names, start }));
     },
   );
 }
@@ -276,31 +255,31 @@ function consumerRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'POST',
       `${GROUPS}/{name}/pull`,
+      OPERATIONS.consume,
       {
-        call: 'GroupService/Consume',
         id: 'pull',
         summary: 'Pull events from a consumer group',
-        answer: answers.DELIVERIES,
+        response: responses.DELIVERIES,
         body: { [JSON_TYPE]: PULL },
       },
       async ({ caller, names, body, signal }) => {
         const { limit = PULLED_EVENTS, waitMs = 0 } = await body.json(PULL);
-        const deliveries = await groups.pull(caller, { ...named(names), limit, waitMs }, signal);
-        return json(200, { deliveries: deliveries.map(deliveryToJson) });
+        const deliveries = await groups.pull(caller, { ...names, limit, waitMs }, signal);
+        return { deliveries: deliveries.map(deliveryToJson) };
       },
     ),
     apiRoute(
       'POST',
       `${GROUPS}/{name}/ack`,
+      OPERATIONS.consume,
       {
-        call: 'GroupService/Consume',
         id: 'acknowledge',
         summary: 'Acknowledge, retry, park, release or extend deliveries',
         body: { [JSON_TYPE]: ANSWERS },
       },
       async ({ caller, names, body }) => {
-        await groups.settle(caller, { ...named(names), ...settlementOf(await body.json(ANSWERS)) });
-        return json(200, {});
+        await groups.settle(caller, { ...names, ...settlementOf(await body.json(ANSWERS)) });
+        return {};
       },
     ),
   ];
@@ -313,17 +292,13 @@ function parkedRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'GET',
       `${GROUPS}/{name}/parked`,
-      {
-        call: 'GroupService/ListParked',
-        summary: 'List parked events',
-        answer: answers.PARKED,
-        query: PARKED_PAGE_QUERY,
-      },
+      OPERATIONS.listParked,
+      { summary: 'List parked events', response: responses.PARKED, query: PARKED_PAGE_QUERY },
       async (
         { caller, names, publicPath, query: text, signal },
         { limit = LIMITS.httpPageEvents, glob: globs, after },
       ) => {
-        const { stream, name: group } = named(names);
+        const { stream, name: group } = names;
         const terms = {
           stream,
           group,
@@ -344,33 +319,25 @@ function parkedRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'POST',
       `${GROUPS}/{name}/parked/replay`,
-      {
-        call: 'GroupService/ReplayParked',
-        summary: 'Replay parked events',
-        answer: answers.UNPARKED,
-        query: UNPARK_QUERY,
-      },
-      async ({ caller, names }, query) => json(200, { count: await groups.replay(caller, unparkingOf(names, query)) }),
+      OPERATIONS.replayParked,
+      { summary: 'Replay parked events', response: responses.UNPARKED, query: UNPARK_QUERY },
+      async ({ caller, names }, query) => ({ count: await groups.replay(caller, unparkingOf(names, query)) }),
     ),
     apiRoute(
       'DELETE',
       `${GROUPS}/{name}/parked`,
-      {
-        call: 'GroupService/DropParked',
-        summary: 'Drop parked events',
-        answer: answers.UNPARKED,
-        query: UNPARK_QUERY,
-      },
-      async ({ caller, names }, query) => json(200, { count: await groups.drop(caller, unparkingOf(names, query)) }),
+      OPERATIONS.dropParked,
+      { summary: 'Drop parked events', response: responses.UNPARKED, query: UNPARK_QUERY },
+      async ({ caller, names }, query) => ({ count: await groups.drop(caller, unparkingOf(names, query)) }),
     ),
   ];
 }
 
 function unparkingOf(
-  names: Request['names'],
+  names: Request<'stream' | 'name'>['names'],
   { glob: globs, copyId: copyIds, ...terms }: QueryOf<typeof UNPARK_QUERY>,
 ): Parameters<Service['groups']['drop']>[1] {
-  const { stream, name: group } = named(names);
+  const { stream, name: group } = names;
   return { stream, group, ...(globs && { globs }), ...(copyIds && { copyIds }), ...terms };
 }
 
@@ -383,16 +350,37 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
   return fromNow ? 'end' : 'beginning';
 }
 
-function groupToJson(info: GroupInfo): Record<string, unknown> {
-  const { position: _, failing = 0, declined = 0, ...group } = info;
-  return { ...group, paused: info.paused ?? false, failing, declined, ...backlogOf(info) };
+function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
+  const { filter, order, orderBy, derivedOrder } = info.settings;
+  const numbers = mapSettings(GROUP_SETTING_NAMES, (setting) => info.settings[setting]);
+  return jsonOf(responses.GROUP, {
+    name: info.name,
+    settings: { filter, order, ...numbers, orderBy, derivedOrder },
+    generation: info.generation,
+    acknowledged: info.acknowledged,
+    redelivered: info.redelivered,
+    paused: info.paused ?? false,
+    inFlight: info.inFlight,
+    members: info.members.map(({ address, name, inFlight }) => ({ address, name, inFlight })),
+    skipped: info.skipped,
+    lag: info.lag,
+    parked: info.parked,
+    ...backlogOf(info),
+    failing: info.failing ?? 0,
+    declined: info.declined ?? 0,
+  });
 }
 
-function parkedToJson({ event, copyId, parkedMs, ...parked }: ParkedEvent): Record<string, unknown> {
-  return {
+function parkedToJson({ event, copyId, parkedMs, attempts, reason }: ParkedEvent): Json<typeof responses.PARKED_EVENT> {
+  return jsonOf(responses.PARKED_EVENT, {
     event: eventToJson(event),
-    ...parked,
+    attempts,
+    reason,
     copyId: formatEventId(copyId),
     parked: new Date(parkedMs).toISOString(),
-  };
+  });
+}
+
+function channelToJson({ name, filter, madeAt }: Channel): Json<typeof responses.CHANNEL> {
+  return jsonOf(responses.CHANNEL, { name, filter, madeAt });
 }

@@ -1,6 +1,8 @@
+import { OPERATIONS } from '../../operations/index.js';
 import { requireAnyPermission } from '../../service/index.js';
 import { listOf, object, PERMISSION } from '../openapi/response-schemas.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 
 const IDENTITY = object(
   { permissions: listOf(PERMISSION) },
@@ -17,18 +19,14 @@ export function identityRoutes(): Route[] {
     apiRoute(
       'GET',
       '/v1/identity',
-      {
-        // This route has no gRPC equivalent. It is logged as ListMembers, which is also open to every authenticated
-        // caller.
-        call: 'ClusterService/ListMembers',
-        id: 'getIdentity',
-        summary: "Get the caller's account and permissions",
-        answer: IDENTITY,
-      },
+      // This route has no gRPC equivalent. It is logged as ListMembers, which is also open to every authenticated
+      // caller.
+      OPERATIONS.listMembers,
+      { id: 'getIdentity', summary: "Get the caller's account and permissions", response: IDENTITY },
       async ({ caller }) => {
         requireAnyPermission(caller);
         const { account, permissions } = caller;
-        return json(200, { account: account && { kind: account.kind, name: account.name }, permissions });
+        return { account: account && { kind: account.kind, name: account.name }, permissions };
       },
     ),
   ];

@@ -1,7 +1,9 @@
 import { LIMITS } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { namespaceChildren, type Service } from '../../service/index.js';
 import { object, page } from '../openapi/response-schemas.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 import { nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const QUERY = {
@@ -22,22 +24,30 @@ export function namespaceTreeRoutes({ streams }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}/namespaces/children',
+      OPERATIONS.listNamespaces,
       {
-        call: 'NamespaceService/ListNamespaces',
         id: 'listNamespaceChildren',
         summary: 'List one level of the namespace tree, with event counts',
-        answer: page('children', CHILD),
+        response: page('children', CHILD),
         query: QUERY,
       },
-      async ({ caller, names: { stream = '' }, query: text, publicPath, signal }, query) => {
+      async ({ caller, names: { stream }, query: text, publicPath, signal }, query) => {
         const { prefix = '', after = '', limit = LIMITS.httpPageEvents } = query;
         const { children, hasMore } = await namespaceChildren(
           (terms) => streams.namespaces(caller, { stream, ...terms }, signal),
           { prefix, after, limit },
         );
         const last = hasMore ? children.at(-1) : undefined;
-        const path = nextPath(publicPath, text);
-        return json(200, { children, next: last && path(last.path) });
+        return {
+          children: children.map(({ path, branch, events, namespaces, truncated }) => ({
+            path,
+            branch,
+            events,
+            namespaces,
+            truncated,
+          })),
+          next: last && nextPath(publicPath, text)(last.path),
+        };
       },
     ),
   ];

@@ -1,12 +1,15 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { ProjectionStatus, Service } from '../../service/index.js';
 import { filterToProto } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
-import { FILTER, named } from './group-routes.js';
-import { apiRoute, json, type Request, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import { FILTER } from './group-routes.js';
+import type { Request, Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const PROJECTIONS = '/v1/streams/{stream}/projections';
@@ -41,37 +44,30 @@ export function projectionRoutes({ projections }: Service): Route[] {
     apiRoute(
       'GET',
       PROJECTIONS,
-      {
-        call: 'ProjectionService/ListProjections',
-        summary: 'List projections',
-        answer: answers.PROJECTIONS,
-        query: PAGE_QUERY,
-      },
+      OPERATIONS.listProjections,
+      { summary: 'List projections', response: responses.PROJECTIONS, query: PAGE_QUERY },
       async ({ caller, names, publicPath, query: text }, query) => {
-        const { stream } = named(names);
+        const { stream } = names;
         const path = nextPath(publicPath, text);
         const { items, next } = linkedPage(await projections.list(caller, { stream }), query, path);
-        return json(200, { projections: items.map(projectionToJson), next });
+        return { projections: items.map(projectionToJson), next };
       },
     ),
     apiRoute(
       'GET',
       `${PROJECTIONS}/{name}`,
-      {
-        call: 'ProjectionService/GetProjection',
-        summary: "Get a projection's state, lag and last failure",
-        answer: answers.PROJECTION,
-      },
-      async ({ caller, names }) =>
-        json(200, projectionToJson(await projections.show(caller, { ...named(names), waitFor: '' }))),
+      OPERATIONS.getProjection,
+      { summary: "Get a projection's state, lag and last failure", response: responses.PROJECTION },
+      async ({ caller, names }) => projectionToJson(await projections.show(caller, { ...names, waitFor: '' })),
     ),
     apiRoute(
       'DELETE',
       `${PROJECTIONS}/{name}`,
-      { call: 'ProjectionService/DeleteProjection', summary: 'Delete a projection and end its instances' },
+      OPERATIONS.deleteProjection,
+      { summary: 'Delete a projection and end its instances' },
       async ({ caller, names }) => {
-        await projections.delete(caller, named(names));
-        return json(200, {});
+        await projections.delete(caller, names);
+        return {};
       },
     ),
     ...repairRoutes(projections),
@@ -79,18 +75,21 @@ export function projectionRoutes({ projections }: Service): Route[] {
 }
 
 function repairRoutes(projections: Service['projections']): Route[] {
-  const reset = async ({ caller, names }: Request, terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>) => {
+  const reset = async (
+    { caller, names }: Request<'stream' | 'name'>,
+    terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>,
+  ) => {
     const { startAfter = '', history, filter } = terms;
     const start = { startAfter, allowPartial: history === 'partial', growFilter: false };
-    await projections.reset(caller, { ...named(names), ...start, filter: filter && filterToProto(filter) });
-    return json(200, {});
+    await projections.reset(caller, { ...names, ...start, filter: filter && filterToProto(filter) });
+    return {};
   };
   return [
     apiRoute(
       'POST',
       `${PROJECTIONS}/{name}/rebuild`,
+      OPERATIONS.resetProjection,
       {
-        call: 'ProjectionService/ResetProjection',
         id: 'rebuildProjection',
         summary: 'Make a projection clear its read model and start from the first event',
         body: { [JSON_TYPE]: REBUILD },
@@ -100,8 +99,8 @@ function repairRoutes(projections: Service['projections']): Route[] {
     apiRoute(
       'POST',
       `${PROJECTIONS}/{name}/seek`,
+      OPERATIONS.resetProjection,
       {
-        call: 'ProjectionService/ResetProjection',
         id: 'seekProjection',
         summary: "Move a projection's checkpoint and keep its read model",
         body: { [JSON_TYPE]: SEEK },
@@ -116,29 +115,34 @@ function repairRoutes(projections: Service['projections']): Route[] {
     apiRoute(
       'POST',
       `${PROJECTIONS}/{name}/skip`,
+      OPERATIONS.skipProjectionEvent,
       {
-        call: 'ProjectionService/SkipProjectionEvent',
         summary: 'Make a projection leave out one event',
-        answer: answers.SKIPPED_EVENT,
+        response: responses.SKIPPED_EVENT,
         body: { [JSON_TYPE]: SKIP },
       },
       async ({ caller, names, body }) => {
         const { eventId } = await body.json(SKIP);
         if (eventId !== undefined) parseEventId(eventId, 'eventId');
-        return json(200, { eventId: await projections.skip(caller, { ...named(names), eventId: eventId ?? '' }) });
+        return { eventId: await projections.skip(caller, { ...names, eventId: eventId ?? '' }) };
       },
     ),
   ];
 }
 
-function projectionToJson(status: ProjectionStatus): Record<string, unknown> {
+function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJECTION> {
   const { name, filter, checkpoint, instance, details, health } = status;
   if (details === undefined || health === undefined)
     throw new FlotillaError('UPGRADE_NEEDED', "a projection's state requires cluster version 5; upgrade all nodes");
   const { failure, skipped, missedEvent } = details;
-  return {
+  const { state, lag, stalledMs, rebuild, batch } = health;
+  return jsonOf(responses.PROJECTION, {
     name,
-    ...health,
+    state,
+    lag,
+    stalledMs,
+    rebuild: rebuild && { done: rebuild.done, total: rebuild.total },
+    batch: batch && { firstId: batch.firstId, events: batch.events, runningMs: batch.runningMs },
     checkpoint: checkpoint || undefined,
     instance: instance || undefined,
     failure: failure && {
@@ -151,5 +155,5 @@ function projectionToJson(status: ProjectionStatus): Record<string, unknown> {
     skipped,
     missedEvent: missedEvent || undefined,
     filter,
-  };
+  });
 }

@@ -1,16 +1,23 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.js';
+import type { OPERATIONS } from '../../operations/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import { type Parameters, parseQuery, type QueryOf, type Schema } from '../openapi/schema.js';
+import type { Parameters, Schema } from '../openapi/schema.js';
 import type { RequestBody } from '../server/request-body.js';
 import type { JsonSocket } from '../websocket/json-socket.js';
 
 export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE';
 
+/** A gRPC method in the operation table, such as `StreamService/CreateStream`. */
+export type RpcName = Extract<(typeof OPERATIONS)[keyof typeof OPERATIONS], { readonly rpc: string }>['rpc'];
+
+/** Identifies a call in logs. Only opening a WebSocket has no equivalent gRPC method. */
+export type CallName = RpcName | 'EventService/Socket';
+
 /** The request object that route handlers receive. */
-export interface Request {
+export interface Request<Name extends string = string> {
   /** The path parameters, by the names in braces in the route's path. */
-  readonly names: Readonly<Record<string, string>>;
+  readonly names: Readonly<Record<Name, string>>;
   readonly query: URLSearchParams;
   /** The path as the caller sees it, including the prefix of a reverse proxy. Build links from it. */
   readonly publicPath: string;
@@ -49,8 +56,7 @@ export interface RouteResponse {
 
 /** The OpenAPI description of a route. */
 export interface Operation {
-  /** The equivalent gRPC method, which identifies the call in logs, such as `StreamService/CreateStream`. */
-  readonly call: string;
+  readonly call: CallName;
   /** The operation id. Default: derived from `call`. */
   readonly id?: string;
   readonly summary: string;
@@ -63,9 +69,9 @@ export interface Operation {
   /** Schemas by content type. */
   readonly body?: Readonly<Record<string, Schema>>;
   /** The schema of the JSON response. Default: an empty object. */
-  readonly answer?: Schema;
+  readonly response?: Schema;
   /** The schemas of other responses by content type. The NDJSON schema describes one line. */
-  readonly otherAnswers?: Readonly<Record<string, Schema>>;
+  readonly otherResponses?: Readonly<Record<string, Schema>>;
 }
 
 /** The operations that a WebSocket route uses to accept, authenticate and audit its connection. */
@@ -77,7 +83,7 @@ export interface Upgrade {
   /** Authenticates the caller after it has connected. Throws UNAUTHENTICATED if the credential is invalid. */
   readonly authenticate: (credential: string) => Caller;
   /** Reports the outcome of each call on the socket, by its gRPC method name. */
-  readonly onAnswered: (call: string, code: ErrorCode | 'OK') => void;
+  readonly onAnswered: (call: CallName, code: ErrorCode | 'OK') => void;
 }
 
 export interface Route {
@@ -91,58 +97,8 @@ export interface Route {
   readonly run: (request: Request) => Promise<RouteResponse | undefined>;
 }
 
-/** Creates an API route that parses its query with the schemas of its OpenAPI operation. */
-export function apiRoute<const P extends Parameters = Record<never, never>>(
-  method: Method,
-  path: string,
-  operation: Operation & { readonly query?: P },
-  run: (request: Request, query: QueryOf<P>) => Promise<RouteResponse>,
-): Route {
-  const parameters = operation.query ?? ({} as P);
-  const isQueryOnly = operation.query !== undefined && operation.body === undefined;
-  const checked: Route['run'] = async (request) => {
-    if (isQueryOnly) await request.body.requireEmpty(Object.keys(parameters));
-    else if (method === 'DELETE' && operation.body === undefined) await request.body.refuseDryRun();
-    return run(request, parseQuery(parameters, request.query));
-  };
-  return { method, path, operation, run: checked };
-}
-
 export function json(status: number, value: unknown, contentType = JSON_TYPE): RouteResponse {
   return { status, contentType, body: `${stringifyJson(value)}\n` };
-}
-
-/** Streams a JSON object with one potentially long array, followed by fields that are known only at the end. */
-export class JsonList {
-  private readonly send: Send;
-  private before: string;
-
-  constructor(name: string, send: Send) {
-    this.send = send;
-    this.before = `{${JSON.stringify(name)}:[`;
-  }
-
-  add(items: readonly unknown[]): ReturnType<Send> {
-    return this.addEncoded(items.map((item) => JSON.stringify(item)).join(',\n'));
-  }
-
-  /** Adds JSON values that are separated by commas. */
-  addEncoded(items: string | Uint8Array): ReturnType<Send> {
-    if (items.length === 0) return undefined;
-    const piece = prefixed(this.before, items);
-    this.before = ',\n';
-    return this.send(piece);
-  }
-
-  end(rest: Readonly<Record<string, unknown>>): ReturnType<Send> {
-    const begin = this.before === ',\n' ? '' : this.before;
-    const last = JSON.stringify(rest).slice(1);
-    return this.send(`${begin}]${last === '}' ? '' : ','}${last}\n`);
-  }
-}
-
-export function prefixed(prefix: string, piece: string | Uint8Array): string | Uint8Array {
-  return typeof piece === 'string' ? prefix + piece : Buffer.concat([Buffer.from(prefix), piece]);
 }
 
 interface PathRoutes {

@@ -1,8 +1,10 @@
 import { LIMITS } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
 import { eventToJson } from '../../wire/index.js';
-import * as answers from '../openapi/response-schemas.js';
-import { apiRoute, json, type Route } from './route.js';
+import * as responses from '../openapi/response-schemas.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
 import { nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const SCHEDULED = '/v1/streams/{stream}/scheduled';
@@ -18,39 +20,38 @@ export function scheduleRoutes({ schedule }: Service): Route[] {
     apiRoute(
       'GET',
       SCHEDULED,
+      OPERATIONS.listScheduled,
       {
-        call: 'ScheduleService/ListScheduled',
         summary: 'List scheduled events that are not yet due, earliest first',
-        answer: answers.SCHEDULED,
+        response: responses.SCHEDULED,
         query: QUERY,
       },
       async (
-        { caller, names: { stream = '' }, publicPath, query, signal },
+        { caller, names: { stream }, publicPath, query, signal },
         { glob, limit = LIMITS.httpPageEvents, after },
       ) => {
         const { events, next, total } = await schedule.list(caller, { stream, globs: glob, limit, after }, signal);
         const path = nextPath(publicPath, query);
-        return json(200, { events: events.map(eventToJson), next: next && path(next), total });
+        return { events: events.map(eventToJson), next: next && path(next), total };
       },
     ),
     apiRoute(
       'GET',
       `${SCHEDULED}/{id}`,
-      {
-        call: 'ScheduleService/GetScheduled',
-        summary: 'Get whether a scheduled event is pending, due or cancelled',
-        answer: answers.SCHEDULED_STATE,
-      },
-      async ({ caller, names: { stream = '', id = '' }, signal }) =>
-        json(200, { state: await schedule.show(caller, { stream, id }, signal) }),
+      OPERATIONS.getScheduled,
+      { summary: 'Get whether a scheduled event is pending, due or cancelled', response: responses.SCHEDULED_STATE },
+      async ({ caller, names: { stream, id }, signal }) => ({
+        state: await schedule.show(caller, { stream, id }, signal),
+      }),
     ),
     apiRoute(
       'DELETE',
       `${SCHEDULED}/{id}`,
-      { call: 'ScheduleService/CancelScheduled', summary: 'Cancel the delivery of a scheduled event' },
-      async ({ caller, names: { stream = '', id = '' } }) => {
+      OPERATIONS.cancelScheduled,
+      { summary: 'Cancel the delivery of a scheduled event' },
+      async ({ caller, names: { stream, id } }) => {
         await schedule.cancel(caller, { stream, id });
-        return json(200, {});
+        return {};
       },
     ),
   ];

@@ -1,11 +1,15 @@
 import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
 import { excerpt, formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
-import type { NamespaceSummary, Service, StreamInfo } from '../../service/index.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
-import { apiRoute, JsonList, json, type Request, type Route, type RouteResponse, type Send } from './route.js';
+import { apiRoute } from './api-route.js';
+import type { Route } from './route.js';
+import { created, streamedList, type TypedResponse } from './typed-response.js';
 
 const LIMIT = { type: ['integer', 'null'], minimum: 1, description: 'null for no limit' } as const;
 
@@ -47,60 +51,54 @@ export function streamRoutes({ streams }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams',
-      {
-        call: 'StreamService/ListStreams',
-        summary: 'List streams',
-        answer: answers.STREAMS,
-        query: PAGE_QUERY,
-      },
+      OPERATIONS.listStreams,
+      { summary: 'List streams', response: responses.STREAMS, query: PAGE_QUERY },
       async ({ caller, publicPath, query: text }, query) => {
         const { items, next } = linkedPage(await streams.list(caller), query, nextPath(publicPath, text));
-        return json(200, { streams: items, next });
+        return { streams: items.map(streamToJson), next };
       },
     ),
     apiRoute(
       'POST',
       '/v1/streams',
-      {
-        call: 'StreamService/CreateStream',
-        summary: 'Create a stream',
-        answer: answers.STREAM_SUMMARY,
-        body: { [JSON_TYPE]: NEW_STREAM },
-      },
+      OPERATIONS.createStream,
+      { summary: 'Create a stream', response: responses.STREAM_SUMMARY, body: { [JSON_TYPE]: NEW_STREAM } },
       async ({ caller, body }) => {
         const { name: stream, replicas = 0, ...settings } = await body.json(NEW_STREAM);
         const { changes, validation } = changesOf(settings);
         const begin = { ...changes, ...(validation && { validation }) };
-        return json(201, await streams.create(caller, { stream, replicas, settings: begin }));
+        return created(streamToJson(await streams.create(caller, { stream, replicas, settings: begin })));
       },
     ),
     apiRoute(
       'GET',
       '/v1/streams/{stream}',
-      { call: 'StreamService/GetStream', summary: "Get a stream's state and settings", answer: answers.STREAM },
-      async ({ caller, names, signal }) => json(200, infoToJson(await streams.show(caller, named(names), signal))),
+      OPERATIONS.getStream,
+      { summary: "Get a stream's state and settings", response: responses.STREAM },
+      async ({ caller, names, signal }) => infoToJson(await streams.show(caller, names, signal)),
     ),
     apiRoute(
       'PATCH',
       '/v1/streams/{stream}',
+      OPERATIONS.setStream,
       {
-        call: 'StreamService/SetStream',
         summary: 'Update a stream; omitted settings are unchanged',
-        answer: answers.STREAM,
+        response: responses.STREAM,
         body: { [JSON_TYPE]: CHANGES },
       },
       async ({ caller, names, body }) => {
         const changes = changesOf(await body.json(CHANGES));
-        return json(200, infoToJson(await streams.change(caller, { ...named(names), ...changes })));
+        return infoToJson(await streams.change(caller, { ...names, ...changes }));
       },
     ),
     apiRoute(
       'DELETE',
       '/v1/streams/{stream}',
-      { call: 'StreamService/DeleteStream', summary: 'Delete a stream with all its events' },
+      OPERATIONS.deleteStream,
+      { summary: 'Delete a stream with all its events' },
       async ({ caller, names }) => {
-        await streams.delete(caller, named(names).stream);
-        return json(200, {});
+        await streams.delete(caller, names.stream);
+        return {};
       },
     ),
     retentionPreviewRoute(streams),
@@ -112,17 +110,22 @@ function retentionPreviewRoute(streams: Service['streams']): Route {
   return apiRoute(
     'POST',
     '/v1/streams/{stream}/retention/preview',
+    OPERATIONS.previewRetention,
     {
-      call: 'StreamService/PreviewRetention',
       summary: 'Dry run of a stream update: count the events that it would delete',
-      answer: answers.RETENTION_PREVIEW,
+      response: responses.RETENTION_PREVIEW,
       body: { [JSON_TYPE]: CHANGES },
     },
     async ({ caller, names, body, signal }) => {
       const changes = changesOf(await body.json(CHANGES));
-      const preview = await streams.previewRetention(caller, { ...named(names), ...changes }, signal);
-      const { firstDeletedId, lastDeletedId } = preview;
-      return json(200, { ...preview, firstDeletedId: firstDeletedId || null, lastDeletedId: lastDeletedId || null });
+      const preview = await streams.previewRetention(caller, { ...names, ...changes }, signal);
+      return {
+        deletedEvents: preview.deletedEvents,
+        firstDeletedId: preview.firstDeletedId || null,
+        lastDeletedId: preview.lastDeletedId || null,
+        deferredEvents: preview.deferredEvents,
+        retainedEvents: preview.retainedEvents,
+      };
     },
   );
 }
@@ -131,28 +134,20 @@ function namespacesRoute(streams: Service['streams']): Route {
   return apiRoute(
     'GET',
     '/v1/streams/{stream}/namespaces',
-    {
-      call: 'NamespaceService/ListNamespaces',
-      summary: 'List namespaces that have events',
-      answer: answers.NAMESPACES,
-      query: NAMESPACES_QUERY,
-    },
+    OPERATIONS.listNamespaces,
+    { summary: 'List namespaces that have events', response: responses.NAMESPACES, query: NAMESPACES_QUERY },
     async ({ caller, names, publicPath, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
-      const { stream } = named(names);
+      const { stream } = names;
       const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
       const path = nextPath(publicPath, text);
       return listResponse('namespaces', parts, {
         limit,
-        toJson: summaryToJson,
+        toJson: namespaceToJson,
         keyOf: ({ namespace }) => namespace,
         path,
       });
     },
   );
-}
-
-function named({ stream = '' }: Request['names']): { readonly stream: string } {
-  return { stream };
 }
 
 /** Returns a function that builds the path of the page after a given name. */
@@ -175,8 +170,8 @@ export function linkedPage<Item extends { readonly name: string }>(
 }
 
 /** Streams a list that arrives in parts, with the path of the next page if the limit was reached. */
-export function listResponse<Item>(
-  name: string,
+export function listResponse<Name extends string, Item, ItemJson>(
+  name: Name,
   parts: AsyncIterable<readonly Item[]>,
   {
     limit,
@@ -185,24 +180,22 @@ export function listResponse<Item>(
     path,
   }: {
     readonly limit: number;
-    readonly toJson: (item: Item) => unknown;
+    readonly toJson: (item: Item) => ItemJson;
     /** Returns an item's pagination key. The next page starts after the last item's key. */
     readonly keyOf: (item: Item) => string;
     readonly path: (after: string) => string;
   },
-): RouteResponse {
-  const body = async (send: Send): Promise<void> => {
-    const list = new JsonList(name, send);
+): TypedResponse<Record<Name, ItemJson[]> & { readonly next: string | undefined }> {
+  return streamedList(name, toJson, async (list) => {
     let count = 0;
     let last: Item | undefined;
     for await (const part of parts) {
       count += part.length;
       last = part.at(-1) ?? last;
-      await list.add(part.map(toJson));
+      await list.add(part);
     }
-    await list.end(count < limit || last === undefined ? {} : { next: path(keyOf(last)) });
-  };
-  return { status: 200, contentType: JSON_TYPE, body };
+    return { next: count < limit || last === undefined ? undefined : path(keyOf(last)) };
+  });
 }
 
 function changesOf({ schemas, deadLetters, writer, ...bounds }: ValueOf<typeof CHANGES>): {
@@ -231,29 +224,40 @@ function schemaText(glob: string, schema: unknown): string {
   return schema === null ? '' : JSON.stringify(schema);
 }
 
-function infoToJson({
-  settings,
-  validation,
-  firstId,
-  lastId,
-  logTimeMs: _,
-  replicas,
-  snapshots,
-  ...info
-}: StreamInfo): Record<string, unknown> {
+function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
+  const { settings, validation, firstId, lastId, replicas, snapshots } = info;
   const { maxEvents = null, maxBytes = null, maxAgeMs = null } = settings;
   const { schemas = [], deadLetters = false, writer = null } = validation ?? {};
   const byGlob = Object.fromEntries(schemas.map(({ glob, schema }) => [glob, JSON.parse(schema)]));
-  return {
-    ...info,
+  return jsonOf(responses.STREAM, {
+    name: info.name,
+    incarnation: info.incarnation,
+    nextCounter: info.nextCounter,
+    events: info.events,
+    storedBytes: info.storedBytes,
+    beginIndex: info.beginIndex,
     settings: { maxEvents, maxBytes, maxAgeMs, schemas: byGlob, deadLetters, writer },
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
-    replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
+    replicas: replicas.map(({ actorId, leader, voter, lag }) => ({
+      actorId,
+      leader,
+      voter,
+      lag: lag < 0 ? null : lag,
+    })),
     snapshots: snapshots && { bytes: snapshots.bytes, maxBytes: snapshots.maxBytes < 0 ? null : snapshots.maxBytes },
-  };
+  });
 }
 
-function summaryToJson({ firstId, lastId, ...summary }: NamespaceSummary): Record<string, unknown> {
-  return { ...summary, firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
+function namespaceToJson({ namespace, count, firstId, lastId }: NamespaceSummary): Json<typeof responses.NAMESPACE> {
+  return jsonOf(responses.NAMESPACE, {
+    namespace,
+    count,
+    firstId: formatEventId(firstId),
+    lastId: formatEventId(lastId),
+  });
+}
+
+function streamToJson({ name, incarnation, actorIds }: StreamSummary): Json<typeof responses.STREAM_SUMMARY> {
+  return jsonOf(responses.STREAM_SUMMARY, { name, incarnation, actorIds });
 }

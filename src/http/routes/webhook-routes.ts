@@ -1,13 +1,17 @@
 import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Service, WebhookInfo } from '../../service/index.js';
 import { backlogOf } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/response-schemas.js';
+import * as responses from '../openapi/response-schemas.js';
+import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
-import { FILTER, named, ORDER_BY, START, startOf } from './group-routes.js';
-import { apiRoute, json, type Route } from './route.js';
+import { apiRoute } from './api-route.js';
+import { FILTER, ORDER_BY, START, startOf } from './group-routes.js';
+import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
+import { created } from './typed-response.js';
 
 const COUNT = { type: 'integer', minimum: 1 } as const;
 
@@ -67,66 +71,60 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
     apiRoute(
       'GET',
       WEBHOOKS,
-      {
-        call: 'WebhookService/ListWebhooks',
-        summary: 'List webhooks',
-        answer: answers.WEBHOOKS,
-        query: PAGE_QUERY,
-      },
+      OPERATIONS.listWebhooks,
+      { summary: 'List webhooks', response: responses.WEBHOOKS, query: PAGE_QUERY },
       async ({ caller, names, publicPath, query: text }, query) => {
-        const { stream } = named(names);
+        const { stream } = names;
         const path = nextPath(publicPath, text);
         const { items, next } = linkedPage(await webhooks.list(caller, { stream }), query, path);
-        return json(200, { webhooks: items.map(webhookToJson), next });
+        return { webhooks: items.map(webhookToJson), next };
       },
     ),
     apiRoute(
       'POST',
       WEBHOOKS,
+      OPERATIONS.createWebhook,
       {
-        call: 'WebhookService/CreateWebhook',
         summary: 'Create a webhook and return its secret',
-        answer: answers.WEBHOOK_WITH_SECRET,
+        response: responses.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_WEBHOOK },
       },
       async ({ caller, names, body }) => {
         const { name, settings, secret = '', ...start } = await body.json(NEW_WEBHOOK);
-        const request = { ...named(names), name, settings, start: startOf(start), secret };
-        const created = await webhooks.create(caller, request);
-        return json(201, { ...webhookToJson(created.webhook), secret: created.secret });
+        const request = { ...names, name, settings, start: startOf(start), secret };
+        const result = await webhooks.create(caller, request);
+        return created({ ...webhookToJson(result.webhook), secret: result.secret });
       },
     ),
     apiRoute(
       'GET',
       `${WEBHOOKS}/{name}`,
-      {
-        call: 'WebhookService/GetWebhook',
-        summary: "Get a webhook's settings and progress",
-        answer: answers.WEBHOOK,
-      },
-      async ({ caller, names }) => json(200, webhookToJson(await webhooks.show(caller, named(names)))),
+      OPERATIONS.getWebhook,
+      { summary: "Get a webhook's settings and progress", response: responses.WEBHOOK },
+      async ({ caller, names }) => webhookToJson(await webhooks.show(caller, names)),
     ),
     apiRoute(
       'PATCH',
       `${WEBHOOKS}/{name}`,
+      OPERATIONS.setWebhook,
       {
-        call: 'WebhookService/SetWebhook',
         summary: 'Update a webhook; omitted settings are unchanged',
-        answer: answers.WEBHOOK,
+        response: responses.WEBHOOK,
         body: { [JSON_TYPE]: CHANGES },
       },
       async ({ caller, names, body }) => {
         const settings = await body.json(CHANGES);
-        return json(200, webhookToJson(await webhooks.change(caller, { ...named(names), settings })));
+        return webhookToJson(await webhooks.change(caller, { ...names, settings }));
       },
     ),
     apiRoute(
       'DELETE',
       `${WEBHOOKS}/{name}`,
-      { call: 'WebhookService/DeleteWebhook', summary: 'Delete a webhook' },
+      OPERATIONS.deleteWebhook,
+      { summary: 'Delete a webhook' },
       async ({ caller, names }) => {
-        await webhooks.delete(caller, named(names));
-        return json(200, {});
+        await webhooks.delete(caller, names);
+        return {};
       },
     ),
     ...actionRoutes(webhooks),
@@ -138,66 +136,57 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
     apiRoute(
       'GET',
       `${WEBHOOKS}/{name}/deliveries`,
-      {
-        call: 'WebhookService/ListWebhookAttempts',
-        summary: 'List recent delivery attempts, newest first',
-        answer: answers.ATTEMPTS,
-        query: LIMIT,
-      },
+      OPERATIONS.listWebhookAttempts,
+      { summary: 'List recent delivery attempts, newest first', response: responses.ATTEMPTS, query: LIMIT },
       async ({ caller, names }, { limit = LIMITS.webhookAttempts }) => {
-        const attempts = await webhooks.attempts(caller, { ...named(names), limit });
-        return json(200, { deliveries: attempts.map(attemptToJson) });
+        const attempts = await webhooks.attempts(caller, { ...names, limit });
+        return { deliveries: attempts.map(attemptToJson) };
       },
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/pause`,
-      { call: 'WebhookService/PauseWebhook', summary: 'Pause a webhook', answer: answers.WEBHOOK },
-      async ({ caller, names }) => json(200, webhookToJson(await webhooks.pause(caller, named(names)))),
+      OPERATIONS.pauseWebhook,
+      { summary: 'Pause a webhook', response: responses.WEBHOOK },
+      async ({ caller, names }) => webhookToJson(await webhooks.pause(caller, names)),
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/resume`,
-      {
-        call: 'WebhookService/ResumeWebhook',
-        summary: 'Resume a webhook',
-        answer: answers.WEBHOOK,
-      },
-      async ({ caller, names }) => json(200, webhookToJson(await webhooks.resume(caller, named(names)))),
+      OPERATIONS.resumeWebhook,
+      { summary: 'Resume a webhook', response: responses.WEBHOOK },
+      async ({ caller, names }) => webhookToJson(await webhooks.resume(caller, names)),
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/test`,
-      {
-        call: 'WebhookService/TestWebhook',
-        summary: 'Send a test event',
-        answer: answers.ATTEMPT,
-      },
-      async ({ caller, names }) => json(200, attemptToJson(await webhooks.test(caller, named(names)))),
+      OPERATIONS.testWebhook,
+      { summary: 'Send a test event', response: responses.ATTEMPT },
+      async ({ caller, names }) => attemptToJson(await webhooks.test(caller, names)),
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/secret`,
+      OPERATIONS.rotateWebhookSecret,
       {
-        call: 'WebhookService/RotateWebhookSecret',
         summary: "Rotate a webhook's secret and return the new one",
-        answer: answers.WEBHOOK_WITH_SECRET,
+        response: responses.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: ROTATION },
       },
       async ({ caller, names, body }) => {
         const { secret = '', overlapMs = OVERLAP_MS } = await body.json(ROTATION);
-        const rotated = await webhooks.rotateSecret(caller, { ...named(names), secret, overlapMs });
-        return json(200, { ...webhookToJson(rotated.webhook), secret: rotated.secret });
+        const rotated = await webhooks.rotateSecret(caller, { ...names, secret, overlapMs });
+        return { ...webhookToJson(rotated.webhook), secret: rotated.secret };
       },
     ),
   ];
 }
 
-function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unknown> {
+function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof responses.WEBHOOK> {
   const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
   const { filter, order, orderBy } = settings;
   const { lag, acknowledged, redelivered, parked, skipped } = info;
-  return {
+  return jsonOf(responses.WEBHOOK, {
     ...{ name, url, pausedFor, filter, order, format, timeoutMs },
     ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
@@ -207,9 +196,10 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unkno
     headerNames: info.headerNames ?? [],
     uniqueIds: info.uniqueIds ?? false,
     ...(info.createdBy && { createdBy: info.createdBy }),
-  };
+  });
 }
 
-function attemptToJson({ id, atMs, ...attempt }: WebhookAttempt): Record<string, unknown> {
-  return { id, at: new Date(atMs).toISOString(), ...attempt };
+function attemptToJson(delivery: WebhookAttempt): Json<typeof responses.ATTEMPT> {
+  const { id, atMs, attempt, tookMs, status, error, answer } = delivery;
+  return jsonOf(responses.ATTEMPT, { id, at: new Date(atMs).toISOString(), attempt, tookMs, status, error, answer });
 }

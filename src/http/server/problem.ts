@@ -5,7 +5,7 @@ import { ExpiredDeliveries } from '../../stream/index.js';
 export const PROBLEM_TYPE = 'application/problem+json';
 
 /** An error response in the problem details format of RFC 9457. */
-export interface Problem extends Readonly<Record<string, unknown>> {
+export interface Problem {
   readonly status: number;
   /** See docs/reference/errors.md. */
   readonly code: ErrorCode;
@@ -14,6 +14,8 @@ export interface Problem extends Readonly<Record<string, unknown>> {
   /** HOST:PORT of the leader's gRPC endpoint. */
   readonly leader?: string | undefined;
   readonly retryAfterMs?: number | undefined;
+  /** The ids of deliveries that expired before they were settled. */
+  readonly expired?: readonly number[];
 }
 
 export function problemOf(error: FlotillaError): Problem {

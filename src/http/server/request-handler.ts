@@ -15,7 +15,7 @@ import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server
 import type { Service } from '../../service/index.js';
 import { cloudEventWarning } from '../../wire/index.js';
 import { acceptsEventStream } from '../events/read.js';
-import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
+import { type CallName, type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';
 import { BodyMemory } from './body-memory.js';
 import { checkHeaders } from './headers.js';
@@ -155,7 +155,7 @@ export class RequestHandler {
       await this.options.connections.probe(socket, () =>
         this.run(route, { ...parts, caller: UNAUTHENTICATED_CALLER, upgrade: undefined }, reply),
       );
-    else await this.call({ route, reply, parts, socket, accept });
+    else await this.call(route.operation.call, { route, reply, parts, socket, accept });
     body.close();
   }
 
@@ -168,7 +168,7 @@ export class RequestHandler {
   }
 
   /** Authenticates the caller and runs an API route. */
-  private async call({ route, reply, parts, socket, accept }: RoutedRequest): Promise<void> {
+  private async call(callName: CallName, { route, reply, parts, socket, accept }: RoutedRequest): Promise<void> {
     // Read the address now, because it is unavailable after the socket closes.
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const call: Call = {
@@ -200,7 +200,7 @@ export class RequestHandler {
     call.cancelExpiry();
     release?.();
     this.calls.delete(call);
-    onAnswered(route.operation?.call ?? route.path, code);
+    onAnswered(callName, code);
   }
 
   /** Authenticates the caller and checks its limits. Throws UNAUTHENTICATED or TOO_MANY_REQUESTS. */

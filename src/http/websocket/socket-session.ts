@@ -14,6 +14,7 @@ import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import { ANSWERS, settlementOf } from '../routes/deliveries.js';
+import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
 import type { JsonSocket } from './json-socket.js';
 import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
@@ -67,7 +68,7 @@ export interface SocketSessionOptions {
   /** Throws UNAUTHENTICATED if the credential is invalid. */
   readonly authenticate: (credential: string) => Caller;
   /** Reports the outcome of each call, by its gRPC method name. */
-  readonly onAnswered: (call: string, code: ErrorCode | 'OK') => void;
+  readonly onAnswered: (call: CallName, code: ErrorCode | 'OK') => void;
 }
 
 /** Publishes to and subscribes to a stream over one WebSocket. Messages are handled sequentially. */
@@ -202,7 +203,7 @@ export class SocketSession {
     await socket.send({ op: 'unsubscribed', id });
   }
 
-  private async audited<Answer>(call: string, run: () => Promise<Answer>): Promise<Answer> {
+  private async audited<Answer>(call: CallName, run: () => Promise<Answer>): Promise<Answer> {
     try {
       const answer = await run();
       this.options.onAnswered(call, 'OK');

@@ -105,7 +105,7 @@ function requestsOf({
   path,
   operation,
 }: ReturnType<typeof documentedRoutes>[number]): fc.Arbitrary<HttpRequest> {
-  const { query = {}, headers = {}, body, otherAnswers = {} } = operation;
+  const { query = {}, headers = {}, body, otherResponses = {} } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => name);
   const optional = (schemas: Readonly<Record<string, Schema>>): fc.Arbitrary<Partial<Record<string, unknown>>> =>
     fc.record(Object.fromEntries(Object.entries(schemas).map(([name, each]) => [name, mostlyValid(each, name)])), {
@@ -122,7 +122,7 @@ function requestsOf({
       names: fc.tuple(...names.map(textOf)),
       query: optional(query),
       headers: optional(headers),
-      accept: fc.constantFrom('*/*', ...Object.keys(otherAnswers)),
+      accept: fc.constantFrom('*/*', ...Object.keys(otherResponses)),
       content,
     })
     .map((drawn) => {
@@ -174,7 +174,7 @@ async function sendAndValidate(
   const { status } = answer;
   const [type = ''] = (answer.headers.get('content-type') ?? '').split(';');
   const schemas: Record<string, Schema> = answer.ok
-    ? { 'application/json': operation.answer ?? NOTHING, ...operation.otherAnswers }
+    ? { 'application/json': operation.response ?? NOTHING, ...operation.otherResponses }
     : { 'application/problem+json': PROBLEM };
   const schema = schemas[type] ?? assert.fail(`undocumented content type ${type}`);
   if (type === STREAM_TYPE) {
