@@ -1,6 +1,6 @@
 import { LIMITS, maskSecrets } from '../base/index.js';
 import { shorten } from '../event/index.js';
-import { operationOfRpc } from '../operations/index.js';
+import { OPERATIONS, operationOfRpc } from '../operations/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { OnCallCompleted } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
@@ -26,13 +26,14 @@ export class AuditLog {
 
   readonly answered: OnCallCompleted = (method, { caller, peer }, code, request) => {
     const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || code === 'TOO_MANY_REQUESTS';
-    if (!isRefusal && operationOfRpc(method)?.audit !== true) return;
+    const operation = operationOfRpc(method);
+    if (!isRefusal && operation?.audit !== true) return;
     const { principal } = caller;
     const subject = subjectOf(request);
     const fields = { principal, call: method, ...subject, peer, code };
     const topic = isRefusal
       ? 'refusals'
-      : 'user' in subject && method.endsWith('/CreateToken')
+      : 'user' in subject && operation === OPERATIONS.createToken
         ? 'logins'
         : 'administration';
     this.status?.record(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });

@@ -39,7 +39,7 @@ export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, repeatedKey, valueText } from './json/json-keys.js';
 export { queryItemsFromJson } from './json/query-json.js';
 export { scheduleFrom } from './json/schedule-input.js';
-export { jsonSyntaxProblem } from './json/syntax-problem.js';
+export { jsonSyntaxProblem, redactedSyntaxProblem } from './json/syntax-problem.js';
 export * from './peer/node-key.js';
 export * from './peer/peer-messages.js';
 export * from './peer/plain-data.js';

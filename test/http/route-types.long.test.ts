@@ -102,7 +102,10 @@ const wrong = Object.values(MISTAKES).map(([code]) => code);
 const errors = compile([...CORRECT, ...wrong]);
 
 test('routes that match their schemas compile', () => {
-  assert.deepEqual([...errors].filter(([code]) => !wrong.includes(code)), []);
+  assert.deepEqual(
+    [...errors].filter(([code]) => !wrong.includes(code)),
+    [],
+  );
 });
 
 for (const [mistake, [code, expected]] of Object.entries(MISTAKES))

@@ -1,4 +1,4 @@
-import { type Caller, FlotillaError } from '../../base/index.js';
+import { type Caller, FlotillaError, firstRetainedIdOf } from '../../base/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 
 /** Retention has deleted events that a subscriber had not received. */
@@ -43,9 +43,7 @@ export async function tailAcrossGaps(
       return await events.readInto(caller, { ...rest }, { ...sink, send, encoded }, signal);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED' || !hasPosition) throw error;
-      // Take the first id from the message, because a forwarded read returns only the error's code and message. In
-      // every release, the message ends with the first retained id.
-      await onGap({ code: error.code, firstId: /\d{25}$/.exec(error.message)?.[0] ?? null });
+      await onGap({ code: error.code, firstId: firstRetainedIdOf(error) ?? null });
       Object.assign(rest, { startAfter: '', fromNow: false, last: 0 });
       hasPosition = false;
     }

@@ -1,5 +1,5 @@
 import { STATUS_CODES } from 'node:http';
-import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError } from '../../base/index.js';
+import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError, rejectedFieldOf } from '../../base/index.js';
 import { ExpiredDeliveries } from '../../stream/index.js';
 
 export const PROBLEM_TYPE = 'application/problem+json';
@@ -20,12 +20,13 @@ export interface Problem {
 
 export function problemOf(error: FlotillaError): Problem {
   const { code, reason, message, leader, retryAfterMs } = error;
+  const rejected = rejectedFieldOf(error);
   const expired = error instanceof ExpiredDeliveries && { expired: error.ids };
   return {
     status: ERRORS[code].http,
     code,
     reason,
-    detail: withJsonFieldNames(message),
+    detail: rejected === undefined ? message : jsonNameOf(rejected.field) + rejected.problem,
     leader,
     retryAfterMs,
     ...expired,
@@ -42,11 +43,8 @@ export function isReportable(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code !== 'INTERNAL';
 }
 
-/** Converts protobuf field names in a message to their JSON names: `start_after` to startAfter, `since_ms` to since. */
-function withJsonFieldNames(message: string): string {
-  return message
-    .replace(/^(since|until)_ms(?=:)/, '$1')
-    .replace(/^(?:settings\.)?[a-z]+(?:_[a-z]+)+(?=[:[.])/, (field) =>
-      field.replace('settings.', '').replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase()),
-    );
+function jsonNameOf(field: string): string {
+  if (field === 'since_ms') return 'since';
+  if (field === 'until_ms') return 'until';
+  return field.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }

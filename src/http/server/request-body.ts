@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TimeSlicer } from '../../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import { decodeText, jsonSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
+import { decodeText, redactedSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,
   type JsonSplitter,
@@ -60,9 +60,7 @@ export class RequestBody {
     try {
       value = JSON.parse(text);
     } catch (error) {
-      // JSON.parse quotes the text around the mistake, which may be a password.
-      const problem = messageOf(error).replace(/, (?:\.{3})?".*/s, '');
-      throw invalidArgument(`${BODY}: not JSON: ${jsonSyntaxProblem(text, problem)}`);
+      throw invalidArgument(`${BODY}: not JSON: ${redactedSyntaxProblem(text, error)}`);
     }
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);

@@ -22,3 +22,8 @@ export function jsonSyntaxProblem(text: string, error: unknown): string {
   const line = hasLine ? ` (line ${bare.slice(0, position).split('\n').length})` : '';
   return `${message}${cause === undefined ? '' : `; ${cause}`}${line}`;
 }
+
+/** Omits the text that JSON.parse quotes around the mistake, for input that may hold a password. */
+export function redactedSyntaxProblem(text: string, error: unknown): string {
+  return jsonSyntaxProblem(text, messageOf(error).replace(/, (?:\.{3})?".*/s, ''));
+}
