@@ -55,7 +55,7 @@ declare class Checked<S> {
 export type Json<S> = ShapeOf<S> & Checked<S>;
 
 /** Returns the value unchanged. The call compiles only if the value matches the schema exactly. */
-export function jsonOf<S extends Schema, Value extends ShapeOf<S>>(
+export function jsonOf<S extends Schema, const Value extends ShapeOf<S>>(
   _schema: S,
   value: Value & NoInfer<OnlyDeclared<S, Value>>,
 ): Json<S> {

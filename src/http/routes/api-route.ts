@@ -17,7 +17,7 @@ type BodyOf<Result> = Result extends TypedResponse<infer Body> ? Body : Result;
  */
 export function apiRoute<
   Path extends string,
-  Result extends ResultOf<S>,
+  const Result extends ResultOf<S>,
   const P extends Parameters = Record<never, never>,
   const S extends Schema = typeof NOTHING,
 >(

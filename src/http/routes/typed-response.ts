@@ -11,7 +11,7 @@ export class TypedResponse<Body> {
   }
 }
 
-export function created<Body>(body: Body, warning?: string): TypedResponse<Body> {
+export function created<const Body>(body: Body, warning?: string): TypedResponse<Body> {
   return new TypedResponse({ warning, ...json(201, body) });
 }
 
