@@ -45,8 +45,10 @@ export type OnErased = (erasure: Erasure, stream: string | undefined) => void;
 export const REMOVED = 'this node was removed from the cluster: stop it; it can rejoin with an empty data directory';
 
 export interface ClusterMemberOptions
-  extends Pick<NodeParts, 'config' | 'environment' | 'logging' | 'metrics' | 'channel'> {
-  readonly data: Pick<NodeParts, 'directory' | 'storage' | 'space'>;
+  extends Pick<
+    NodeParts,
+    'config' | 'environment' | 'logging' | 'metrics' | 'channel' | 'directory' | 'storage' | 'space'
+  > {
   readonly self: Member;
   readonly founded: Founded;
   readonly versions: SupportedVersions;
@@ -73,8 +75,7 @@ export class ClusterMember {
   private readonly erasureListeners: OnErased[] = [];
 
   constructor(options: ClusterMemberOptions) {
-    const { config, logging, metrics, self, founded, versions, onFatal } = options;
-    const { directory, storage } = options.data;
+    const { config, logging, metrics, self, founded, versions, onFatal, directory, storage } = options;
     const { secret, bootCounter, boots } = directory.identity;
     const { clusterId } = founded;
     const { recovered } = storage.group(CLUSTER_GROUP);
@@ -146,7 +147,7 @@ export class ClusterMember {
   /** The node was migrated from release 0.1.0a, and group 0 has yet to elect its first leader. */
   get isMigrating(): boolean {
     const { leader, tail } = this.replication.cluster.group;
-    return this.options.data.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
+    return this.options.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
   }
 
   /**
@@ -271,8 +272,7 @@ export class ClusterMember {
 
   /** `confirmsRemoval` queries another member. See `Replication.confirmsRemoval`. */
   start(confirmsRemoval: (actor: ActorId, node: NodeInstance, group?: GroupId) => Promise<boolean>): void {
-    const { logging, metrics, config, founded, self } = this.options;
-    const { storage, space, directory } = this.options.data;
+    const { logging, metrics, config, founded, self, storage, space, directory } = this.options;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
     collectMemberMetrics(this, space, metrics, config.measuredStreams);
@@ -337,18 +337,17 @@ export class ClusterMember {
 
   /** Adopts the active version from the cluster state or from a peer's hello, whose range starts at that version. */
   private followVersion(): void {
-    const { versions, data, onFatal } = this.options;
+    const { versions, directory, onFatal } = this.options;
     const { cluster } = this.replication;
     for (const caller of this.links.callers()) cluster.observeActiveVersion(caller.versions.lowest);
     versions.follow(cluster.activeVersion);
-    data.directory.recordVersion(cluster.activeVersion).catch(onFatal);
+    directory.recordVersion(cluster.activeVersion).catch(onFatal);
   }
 
   /** Applies a cluster state. Links to new members open immediately, and links to removed ones close after a delay. */
   private follow(state: ClusterState): void {
     const { known, links } = this;
-    const { founded, self, onFatal } = this.options;
-    const { directory } = this.options.data;
+    const { founded, self, onFatal, directory } = this.options;
     const { keys } = this.bootstrap;
     this.followVersion();
     if (state.migratedKeys !== undefined) keys.follow(state.migratedKeys);
@@ -362,8 +361,12 @@ export class ClusterMember {
 }
 
 /** The members known at the last shutdown or, failing that, from cluster formation. */
-function initialMembers({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
-  const { cluster: noted } = data.directory.known;
+function initialMembers({
+  self,
+  founded,
+  directory,
+}: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
+  const { cluster: noted } = directory.known;
   const initial = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
   return initial.members.length === 0 ? { ...initial, members: [self] } : initial;
 }
@@ -382,8 +385,7 @@ function createReplication(
   { noOpPayload }: ClusterBootstrap,
   { onElected, onErased }: { readonly onElected: OnElected; readonly onErased: OnErased },
 ): Replication {
-  const { config, logging, metrics, self, versions, onFatal } = options;
-  const { storage, space } = options.data;
+  const { config, logging, metrics, self, versions, onFatal, storage, space } = options;
   const raftLogger = logging.logger('raft');
   const guard = new AddressGuard(config.webhookNetworks);
   const connections = processBudget().webhookConnections;

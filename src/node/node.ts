@@ -248,7 +248,7 @@ export class FlotillaNode implements NodeBackend {
       await joinCluster(parts, self, founded);
       if (this.phase !== 'forming') return;
       const onFatal = (error: unknown): void => this.fail(error);
-      const member = new ClusterMember({ ...parts, data: parts, self, founded, versions, formation, onFatal });
+      const member = new ClusterMember({ ...parts, self, founded, versions, formation, onFatal });
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();

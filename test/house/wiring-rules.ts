@@ -2,9 +2,6 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import type { Finding } from './tidy-rules.js';
 
-/** A class with more collaborators than this has too many responsibilities. */
-const COLLABORATORS_MAX = 8;
-
 /** Creates a TypeScript program from the tsconfig.json in `root`, for rules that need type information. */
 export function programOf(root: string): ts.Program {
   const config = ts.getParsedCommandLineOfConfigFile(
@@ -15,60 +12,6 @@ export function programOf(root: string): ts.Program {
   if (config === undefined) throw new Error(`${root} has no tsconfig.json that can be read`);
   const ours = config.fileNames.filter((path) => isProduction(relativeTo(root, path)));
   return ts.createProgram(ours, config.options);
-}
-
-/**
- * Finds classes with too many collaborators. A collaborator is a constructor parameter, or a property of an options
- * parameter, that is a function or has methods. Plain values such as numbers, settings and records do not count.
- */
-export function collaborators(root: string, program: ts.Program): Finding[] {
-  const checker = program.getTypeChecker();
-  return productionClasses(root, program).flatMap(([path, node]) => {
-    const given = constructorOf(node)?.parameters.flatMap((parameter) => collaboratorsIn(checker, root, parameter));
-    const count = new Set(given).size;
-    const name = node.name?.text ?? '';
-    if (count <= COLLABORATORS_MAX) return [];
-    return [`${path}: ${name} is given ${count} collaborators, more than ${COLLABORATORS_MAX}: ${given?.join(', ')}`];
-  });
-}
-
-/** Returns the names of the collaborators in one parameter. Options objects are inspected one level deep. */
-function collaboratorsIn(checker: ts.TypeChecker, root: string, parameter: ts.ParameterDeclaration): string[] {
-  const type = checker.getNonNullableType(checker.getTypeAtLocation(parameter));
-  if (type.getCallSignatures().length > 0 || isClass(type)) return [parameter.name.getText()];
-  if (!isDeclaredHere(root, type)) return [];
-  const behaving = type.getProperties().filter((property) => isCollaborator(checker, root, property));
-  // An interface with methods is one collaborator. In an options object, each such property counts separately.
-  const isOneOfThem = behaving.some((property) => (property.flags & ts.SymbolFlags.Method) !== 0);
-  return isOneOfThem ? [parameter.name.getText()] : behaving.map((property) => property.name);
-}
-
-function isCollaborator(checker: ts.TypeChecker, root: string, property: ts.Symbol): boolean {
-  return acts(checker, root, checker.getNonNullableType(checker.getTypeOfSymbol(property)));
-}
-
-function acts(checker: ts.TypeChecker, root: string, type: ts.Type): boolean {
-  if (type.isUnion()) return type.types.some((each) => acts(checker, root, each));
-  if (type.getCallSignatures().length > 0) return true;
-  if (!isDeclaredHere(root, type)) return false;
-  const methods = type
-    .getProperties()
-    .filter((each) => checker.getTypeOfSymbol(each).getCallSignatures().length > 0 && isNamedHere(root, each));
-  return isClass(type) || methods.length > 0;
-}
-
-function isClass(type: ts.Type): boolean {
-  return type.isClass() || type.getSymbol()?.declarations?.some(ts.isClassDeclaration) === true;
-}
-
-function isDeclaredHere(root: string, type: ts.Type): boolean {
-  const symbols = [type.getSymbol(), type.aliasSymbol].filter((symbol) => symbol !== undefined);
-  return type.isIntersection() || symbols.some((symbol) => isNamedHere(root, symbol));
-}
-
-function isNamedHere(root: string, symbol: ts.Symbol): boolean {
-  const declared = symbol.declarations ?? [];
-  return declared.some((each) => isProduction(relativeTo(root, each.getSourceFile().fileName)));
 }
 
 /**
