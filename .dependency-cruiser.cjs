@@ -120,6 +120,13 @@ module.exports = {
       to: { path: 'node_modules/', pathNot: `node_modules/(${Object.keys(OWNERS).join('|')}|@types/node)/` },
     },
     {
+      name: 'index-tree-stays-inside',
+      comment: 'the tree holds erased events until they are purged; read it through IndexView, which hides them',
+      severity: 'error',
+      from: { path: PRODUCTION, pathNot: '^src/stream/event-index/' },
+      to: { path: '^src/stream/event-index/', pathNot: '/(index|folder)\\.ts$' },
+    },
+    {
       name: 'only-tools-load-offline',
       comment: 'the server must not load the offline tools; only the commands that use them do',
       severity: 'error',

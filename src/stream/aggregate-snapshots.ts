@@ -12,7 +12,7 @@ import {
   snapshotBytes,
   snapshotCommand,
 } from '../machine/stream/index.js';
-import { type EventIndex, newestSnapshot } from './event-index/index.js';
+import type { EventIndex } from './event-index/index.js';
 import { UNSLICED } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamOptions } from './stream-group.js';
 
@@ -65,10 +65,10 @@ export class AggregateSnapshots {
     // A read that includes events after a discard must also observe that discard.
     await group.state.reached(through);
     const snapshot = await retryIfOvertaken(group, async () => {
-      const found = await this.index.query(through, async (tree) => {
+      const found = await this.index.query(through, (view) => {
         const { index, firstCounter } = firstOf(group);
         const from = Math.max(index + 1, this.generation);
-        return from > through ? undefined : await newestSnapshot(tree, key, { from, to: through }, firstCounter);
+        return view.newestSnapshot(key, { from, to: through }, firstCounter);
       });
       if (typeof found !== 'number') return found;
       await turns.reserve?.();

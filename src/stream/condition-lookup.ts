@@ -21,7 +21,7 @@ import {
   type PackedBody,
   queriedFieldsOf,
 } from '../wire/index.js';
-import { type EventIndex, isAbsent, Search } from './event-index/index.js';
+import { type EventIndex, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
@@ -119,8 +119,8 @@ export class ConditionLookup {
     if (condition.items !== undefined || !isKeyed(condition) || turns.isDue) return undefined;
     // `GuardAdmission` does not know about retention, so the events that are left to it must all be retained.
     const oldestCounter = Math.max(firstOf(group).firstCounter, group.tail.nextCounter - RECENT_EVENTS.keyed);
-    return index.peek((tree) =>
-      tree.tail.nextCounter >= oldestCounter && isAbsent(tree, condition.namespaces) ? tree.tail.index : undefined,
+    return index.peek((view) =>
+      view.tail.nextCounter >= oldestCounter && view.isAbsent(condition.namespaces) ? view.tail.index : undefined,
     );
   }
 

@@ -1,4 +1,4 @@
-import { type CounterSet, firstWhere } from '../base/index.js';
+import { firstWhere } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import type { CausedEvent } from './ports.js';
 
@@ -28,7 +28,6 @@ export class DescendantSearch {
   additions = 0;
   private readonly maxDepth: number;
   private readonly within: NamespaceFilter | undefined;
-  private readonly hidden: CounterSet | undefined;
   private readonly known = new Map<
     number,
     { readonly actor: number; readonly depth: number; readonly order: number }
@@ -39,8 +38,7 @@ export class DescendantSearch {
   private textLength = 0;
 
   /** A `maxDepth` of 1 finds only direct children. */
-  constructor(root: EventId, maxDepth: number, within?: NamespaceFilter, hidden?: CounterSet) {
-    this.hidden = hidden;
+  constructor(root: EventId, maxDepth: number, within?: NamespaceFilter) {
     this.within = within;
     this.begin = root.counter + 1;
     this.maxDepth = maxDepth;
@@ -80,7 +78,7 @@ export class DescendantSearch {
 
   add(event: CausedEvent): void {
     const { id, parentId, namespace, type = '' } = event;
-    if (this.within?.matches(namespace) === false || this.hidden?.has(id.counter) === true) return;
+    if (this.within?.matches(namespace) === false) return;
     const depth = (this.known.get(parentId.counter)?.depth ?? 0) + 1;
     this.found.push({ ...event, depth });
     this.known.set(id.counter, { actor: id.actor, depth, order: ++this.additions });

@@ -1,18 +1,9 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
-import {
-  advanced,
-  type CounterSet,
-  counter,
-  LIMITS,
-  type LogIndex,
-  logIndex,
-  present,
-  type Work,
-} from '../base/index.js';
+import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, DescendantSearch } from './descendant-search.js';
-import { childPostings, copiesOf, type EventIndex, FORMS, type IndexTree, type Span } from './event-index/index.js';
+import { type EventIndex, FORMS, type IndexView, type Span } from './event-index/index.js';
 import type { CommittedLog } from './ports.js';
 
 /** The root and the limits of a search for descendants. */
@@ -24,8 +15,6 @@ export interface Ancestor {
   readonly maxDepth: number;
   /** Events in other namespaces are excluded, along with their descendants. */
   readonly within?: NamespaceFilter | undefined;
-  /** Erased events that the index may still hold. They are excluded, along with their descendants. */
-  readonly hidden?: CounterSet | undefined;
 }
 
 /**
@@ -33,18 +22,16 @@ export interface Ancestor {
  * POSITION_REMOVED if retention overtakes the search.
  */
 export async function* descendantsOf(
-  { id, index: first, maxDepth, within, hidden }: Ancestor,
+  { id, index: first, maxDepth, within }: Ancestor,
   through: LogIndex,
   index: EventIndex,
   turns: TimeSlices,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { log } = index;
-  const descent = new DescendantSearch(id, maxDepth, within, hidden);
+  const descent = new DescendantSearch(id, maxDepth, within);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
-    const indexed = await index.query(through, async (tree) =>
-      next > log.begin.index ? await addIndexed(descent, span, { tree, log }, turns) : undefined,
-    );
+    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, turns));
     // The index drops removed records silently, so fall back to the log, which reports them.
     const isAnswered = indexed !== undefined && next > log.begin.index;
     if (!isAnswered) descent.rollBack();
@@ -59,19 +46,18 @@ export async function* descendantsOf(
 /** Adds the children in the part of the index that covers the start of a span, and returns the last record covered. */
 async function addIndexed(
   descent: DescendantSearch,
-  { from, to }: Span,
-  { tree, log }: { readonly tree: IndexTree; readonly log: CommittedLog },
+  span: Span,
+  { view, log }: { readonly view: IndexView; readonly log: CommittedLog },
   turns: TimeSlices,
 ): Promise<number | undefined> {
   // An index query may run more than once, so discard the results of an earlier attempt.
   descent.rollBack();
-  const part = tree.parts.find(({ tail }) => from <= tail.index);
-  if (part === undefined) return undefined;
-  const span = { from, to: Math.min(to, part.tail.index) };
+  const children = view.childPostings(descent, span);
+  if (children === undefined) return undefined;
   // The value of `additions` when each record was read. Reading a record finds the children of all parents that are
   // known at that time.
   const additionsWhenRead = new Map<number, number>();
-  for await (const { parent, posting } of childPostings(part, descent, span)) {
+  for await (const { parent, posting } of children.postings) {
     if (turns.isDue) await turns.next();
     const { index, first, last, form } = posting;
     if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(index) ?? -1))
@@ -81,10 +67,10 @@ async function addIndexed(
       if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(index, descent.additions);
       continue;
     }
-    for (const { id, parentId, namespace, type, timestampMs } of (await copiesOf(tree, posting)).map(eventOfRow))
+    for (const { id, parentId, namespace, type, timestampMs } of (await view.copiesOf(posting)).map(eventOfRow))
       if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
   }
-  return span.to;
+  return children.through;
 }
 
 /** Adds the children in the first records of a span, and returns the last record that was read. */

@@ -1,5 +1,5 @@
-import { andThen, runSliced, type TimeSlices } from '../async/index.js';
-import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
+import { runSliced, type TimeSlices } from '../async/index.js';
+import { type Counter, type LogIndex, logIndex } from '../base/index.js';
 import {
   ERASED_NAMESPACE,
   type Event,
@@ -9,7 +9,7 @@ import {
   type StoredBatch,
 } from '../event/index.js';
 import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
-import { copyOf, type EventIndex, pageOf } from './event-index/index.js';
+import type { EventIndex } from './event-index/index.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
 
 export interface LocatedEvent {
@@ -20,7 +20,7 @@ export interface LocatedEvent {
 
 /** The batch that the last call read from the log, for a caller that gets many events in a row. */
 export interface LastBatch {
-  opened?: { readonly batch: StoredBatch; readonly body: BodyReader };
+  opened?: { readonly batch: StoredBatch; readonly body: BodyReader; readonly erasureIndex: LogIndex };
 }
 
 /** Decoding a cached record with up to this many events is cheaper than an index lookup. */
@@ -56,43 +56,36 @@ export class EventLookup {
 
   /** Also returns undefined if the event was erased, unlike {@link locate}. */
   async get(sought: Counter, turns: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
-    const redaction = this.group.redaction();
-    if (redaction !== undefined && (await redaction)?.counters.has(sought) === true) return undefined;
     const event = await this.stored(sought, turns, last);
     return event?.namespace === ERASED_NAMESPACE ? undefined : event;
   }
 
   private async stored(sought: Counter, turns: TimeSlices, last: LastBatch): Promise<Event | undefined> {
     if (this.isRemoved(sought)) return undefined;
-    const known = eventOf(last, sought);
+    const { erasureIndex } = this.group.state.machine;
+    // A batch that was read before an erasure may still hold its events.
+    const known = last.opened?.erasureIndex === erasureIndex ? eventOf(last, sought) : undefined;
     if (known !== undefined) return known;
     const cached = this.cached(sought);
+    const isCheap = cached !== undefined && cached.eventCount <= DECODED_EVENTS;
+    const found = isCheap ? undefined : await this.index.query(this.group.commitIndex, (view) => view.event(sought));
     const indexed =
-      cached !== undefined && cached.eventCount <= DECODED_EVENTS ? undefined : await this.fromIndex(sought);
-    if (typeof indexed === 'object') return indexed;
-    if (cached === undefined || cached.eventCount > DECODED_EVENTS) await turns.reserve?.();
-    const batch = batchIn(cached ?? (await this.read(sought, indexed)), sought);
-    if (batch !== undefined) last.opened = { batch, body: await runSliced(turns, openingStoredBatch(batch)) };
+      found !== undefined && found.index <= this.group.commitIndex && !this.isRemoved(sought) ? found : undefined;
+    if (indexed?.copy !== undefined) return indexed.copy === 'erased' ? undefined : eventOfRow(indexed.copy);
+    if (!isCheap) await turns.reserve?.();
+    const batch = batchIn(cached ?? (await this.read(sought, indexed?.index)), sought);
+    if (batch === undefined) return undefined;
+    last.opened = { batch, body: await runSliced(turns, openingStoredBatch(batch)), erasureIndex };
     return eventOf(last, sought);
-  }
-
-  /** Returns the event's copy from the index or, if it has none, the log index of its record. */
-  private fromIndex(sought: Counter): Promise<Event | number | undefined> {
-    return this.index.query(this.group.commitIndex, (tree) =>
-      andThen(pageOf(tree, sought), (page) => {
-        if (page === undefined || page.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
-        return andThen(copyOf(tree, page, sought), (copy) => (copy === undefined ? page.index : eventOfRow(copy)));
-      }),
-    );
   }
 
   private async find(sought: Counter): Promise<LocatedEvent | undefined> {
     const { group, index } = this;
     // Use the index only if it is already open. An unfiltered read calls this for its first and last event, and should
     // neither open the index nor wait for it.
-    const page = index.isOpen ? await index.query(0, (tree) => pageOf(tree, sought)) : undefined;
+    const page = index.isOpen ? await index.query(0, (view) => view.locate(sought)) : undefined;
     if (page !== undefined && page.index <= group.commitIndex)
-      return { id: { counter: sought, actor: actorId(page.firstActor) }, index: logIndex(page.index) };
+      return { id: { counter: sought, actor: page.actor }, index: page.index };
     return locateIn(await this.read(sought, page?.index), sought);
   }
 

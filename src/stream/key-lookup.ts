@@ -4,7 +4,7 @@ import { ERASED_NAMESPACE, type HashedKey, keysIn, producerIdOf } from '../event
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
 import { batchesOf, digesting, eventIn, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
 import { deadLettersIn } from './event-checks.js';
-import { type EventIndex, recordWithKey } from './event-index/index.js';
+import type { EventIndex } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
 export interface KeyLookupOptions {
@@ -75,10 +75,10 @@ export class KeyLookup {
       if (keys === undefined || recent !== undefined || from > keys.forgottenIndex) return recent;
       const to = keys.forgottenIndex;
       // The scan starts at the record that the index has found, or else after the last record that the index covers.
-      const start = await index.query(
-        to,
-        async ({ parts, tail }) => (await recordWithKey(parts, hash, { from, to })) ?? tail.index + 1,
-      );
+      const start = await index.query(to, async (view) => {
+        const { tail } = view;
+        return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
+      });
       return await this.scan(hash, logIndex(Math.max(from, start ?? 0)), to);
     });
   }

@@ -2,8 +2,7 @@ import type { TimeSlices } from '../async/index.js';
 import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
-import type { HiddenEvents } from './erasure/hidden-events.js';
-import { countNamespaces, type EventIndex, type Span } from './event-index/index.js';
+import type { EventIndex, Span } from './event-index/index.js';
 import { RecordTally } from './namespace-tally.js';
 import type { NamespaceCount, NamespaceCursor } from './ports.js';
 
@@ -11,7 +10,6 @@ export interface ListedLog {
   /** The start of the stream as readers see it. */
   readonly first: LogBegin;
   readonly index: EventIndex;
-  readonly hidden?: Pick<HiddenEvents, 'firstIndex'>;
 }
 
 export interface NamespaceListing {
@@ -30,7 +28,7 @@ export interface NamespaceListing {
  * are scanned, as are unindexed records.
  */
 export async function* listNamespaces(
-  { first, index, hidden }: ListedLog,
+  { first, index }: ListedLog,
   { namespaces, after, range }: NamespaceListing,
   turns: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
@@ -40,9 +38,7 @@ export async function* listNamespaces(
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
     new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, turns });
-  // The index counts erased events until they are purged.
-  const firstHidden = (await hidden?.firstIndex()) ?? Number.POSITIVE_INFINITY;
-  const covered = Math.min(firstHidden - 1, (await index.query(to, async ({ tail }) => tail.index)) ?? 0);
+  const covered = (await index.query(to, (view) => view.countableThrough(first.firstCounter))) ?? 0;
   const indexed = {
     from: Math.max(from, await firstWhole({ first, index })),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
@@ -52,10 +48,8 @@ export async function* listNamespaces(
   let fallback: NamespaceCursor | undefined;
   const next = async (): Promise<readonly NamespaceCount[]> => {
     if (fallback !== undefined) return await fallback.next();
-    const rows = await index.query(indexed.to, async (tree) =>
-      tree.tail.index < indexed.to
-        ? undefined
-        : await countNamespaces(tree, { namespaces, after: listed, turns }, indexed),
+    const rows = await index.query(indexed.to, (view) =>
+      view.countNamespaces({ namespaces, after: listed, turns }, indexed, first.firstCounter),
     );
     if (rows === undefined || indexed.from <= log.begin.index) {
       fallback = tally([indexed], listed);

@@ -107,7 +107,6 @@ export class Stream {
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
   readonly projectionMonitor: ProjectionMonitor;
-  readonly hidden: HiddenEvents;
   readonly erasures: Eraser;
   /** @internal */
   readonly retention: Pick<Retention, 'preview'>;
@@ -150,7 +149,6 @@ export class Stream {
     );
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, turns, (counters) => consumers.erase(counters));
-    this.hidden = hidden;
     group.redaction = () => hidden.current();
     const webhooks = new Webhooks(options, consumers);
     this.webhooks = webhooks;
@@ -412,11 +410,7 @@ export class Stream {
     if (state.appliedIndex < through) await state.reached(through);
     const { index, firstCounter } = this.first;
     const terms = { from: index + 1, to: through, afterCounter: Math.max(afterCounter, firstCounter - 1), maxBytes };
-    const redaction = this.hidden.current();
-    const hidden = redaction && (await redaction)?.counters;
-    let rows = await this.index.query(through, (tree) => loadRows(tree, query, terms));
-    if (hidden !== undefined || query.namespaces.matches(ERASED_NAMESPACE))
-      rows = rows?.filter((row) => row.namespace !== ERASED_NAMESPACE && hidden?.has(row.counter) !== true);
+    const rows = await this.index.query(through, (view) => loadRows(view, query, terms));
     // The index drops removed records silently, so discard the result if retention advanced during the load.
     return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
   }
@@ -438,13 +432,12 @@ export class Stream {
   }
 
   /** Yields the direct and indirect descendants of an event up to a committed record. See `descendantsOf`. */
-  async *descendants(
+  descendants(
     ancestor: Ancestor,
     through: LogIndex,
     turns: TimeSlices = UNSLICED,
   ): AsyncGenerator<readonly Descendant[], void, undefined> {
-    const hidden = (await this.hidden.current())?.counters;
-    yield* descendantsOf({ hidden, ...ancestor }, through, this.index, turns);
+    return descendantsOf(ancestor, through, this.index, turns);
   }
 
   /** The copies of a consumer group's parked events that have counters in a range, in order. */

@@ -85,10 +85,12 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   ],
   'src/raft-group/lagging.ts': ["export { lag } from './storage.js';\n", 'group-stands-alone'],
   'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
+  'src/stream/reads-tree.ts': ["export { parts } from './event-index/index-tree.js';\n", 'index-tree-stays-inside'],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
 test('the import rules detect each deliberately added violation', async () => {
   const companions = {
+    'src/stream/event-index/index-tree.ts': 'export const parts = [];\n',
     'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
     'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",

@@ -1,9 +1,9 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
-import { CounterSet, counter, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { CounterSet, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { StoredPurge } from '../ports.js';
-import { firstOf, type StreamGroup } from '../stream-group.js';
+import type { StreamGroup } from '../stream-group.js';
 import { erasureRecords } from './erasure-records.js';
 import { purgingRecord } from './purged-record.js';
 
@@ -53,13 +53,6 @@ export class HiddenEvents {
       this.loading.catch(() => undefined);
     }
     return this.loading;
-  }
-
-  /** Returns the first record with a hidden event that is still retained, or infinity. */
-  async firstIndex(): Promise<number> {
-    const { firstCounter, index } = firstOf(this.group);
-    const first = (await this.current())?.counters.firstFrom(firstCounter) ?? Number.POSITIVE_INFINITY;
-    return first === Number.POSITIVE_INFINITY ? first : ((await this.group.indexOfCounter(counter(first))) ?? index);
   }
 
   /** Forgets the erasures up to a record, once no file or cache of this replica holds their events. */

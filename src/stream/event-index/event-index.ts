@@ -7,6 +7,7 @@ import type { BudgetUser, IndexBudget } from './budget.js';
 import { IndexFault, type IndexFolder, type IndexReader, type Purge } from './folder.js';
 import { findIndexFault } from './index-check.js';
 import { IndexTree, type Rewrite } from './index-tree.js';
+import { IndexView } from './index-view.js';
 import { plainBytesOf } from './merge-policy.js';
 import type { Run } from './run.js';
 
@@ -16,7 +17,7 @@ export interface IndexedLog extends CommittedLog {
   readonly begin: LogTail;
   readonly storedBytes: number;
   /** The erased events that the index may still hold. */
-  readonly redaction?: () => CurrentRedaction;
+  readonly redaction: () => CurrentRedaction;
   readonly state: {
     readonly appliedIndex: LogIndex;
     readonly appliedBytes: number;
@@ -147,11 +148,11 @@ export class EventIndex implements BudgetUser {
 
   /**
    * Runs a query, after indexing the applied records up to `through` unless that would take too long. The caller must
-   * scan the log after `tree.tail`, or the whole log if the result is undefined. The query may run more than once.
+   * scan the log after `view.tail`, or the whole log if the result is undefined. The query may run more than once.
    */
   async query<Result>(
     through: number,
-    run: (tree: IndexTree) => Result | Promise<Result>,
+    run: (view: IndexView) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
@@ -159,9 +160,15 @@ export class EventIndex implements BudgetUser {
       while ((this.tree?.tail.index ?? -1) < target && !this.isFarBehind && this.canUpdate) await this.update();
       const { tree } = this;
       if (tree === undefined) return undefined;
+      // Get the redaction before reading, because a purge can finish while unpurged runs are being read.
+      const redaction = this.log.redaction();
+      if (redaction instanceof Promise) {
+        await redaction;
+        continue;
+      }
       const { version } = tree;
       try {
-        const result = run(tree);
+        const result = run(new IndexView(tree, this.log.begin, redaction));
         return result instanceof Promise ? await result : result;
       } catch (error) {
         if (error instanceof FlotillaError) throw error;
@@ -173,14 +180,20 @@ export class EventIndex implements BudgetUser {
     }
   }
 
+  /** Starts to open and update a closed index, so that a query that is expected soon need not wait. */
+  warmUp(): void {
+    if (!this.isOpen && this.canUpdate) void this.update();
+  }
+
   /**
    * Runs a synchronous query on the records that are already indexed. Returns undefined if the index is closed or a
-   * read fails. The caller must then use {@link query}, which also repairs the index.
+   * read fails. The caller must then use {@link query}, which also repairs the index. This method cannot wait for
+   * erasures to load, so it offers only the queries that reveal no event.
    */
-  peek<Result>(run: (tree: IndexTree) => Result): Result | undefined {
+  peek<Result>(run: (view: Pick<IndexView, 'tail' | 'isAbsent'>) => Result): Result | undefined {
     this.usedMs = this.options.clock.nowMs();
     try {
-      return this.tree && run(this.tree);
+      return this.tree && run(new IndexView(this.tree, this.log.begin, undefined));
     } catch (error) {
       if (error instanceof IndexFault) return undefined;
       throw error;

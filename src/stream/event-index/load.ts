@@ -1,11 +1,9 @@
 import { ANY_NAMESPACE, matchesQuery, type Query } from '../../event/index.js';
 import { type EventRow, eventOfRow } from '../../wire/index.js';
 import { UNSLICED } from '../ports.js';
-import type { IndexTree } from './index-tree.js';
+import type { IndexView } from './index-view.js';
 import { KEY_KINDS } from './keys.js';
-import { copiesOf } from './point-lookup.js';
 import { FORMS, type Posting, type Span } from './posting.js';
-import { PostingWindow } from './posting-window.js';
 import { planOf } from './query-plan.js';
 
 /** These limits keep a load short enough to run without time slices. */
@@ -23,15 +21,15 @@ export interface LoadTerms extends Span {
  * Returns the index's copies of all matching events in a span, in ascending order. Returns undefined if the copies are
  * too many or too large, if some events are only in the log, or if finding them would take long.
  */
-export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
+export async function loadRows(view: IndexView, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
   const { from, to, afterCounter, maxBytes } = terms;
   if (from > to) return [];
   const plan = planOf(query);
-  if (to > tree.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
+  if (to > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
   // Search backwards, because such a search can stop at `afterCounter` without knowing which record holds it.
   const search = { plan, backwards: true, afterCounter, turns: UNSLICED };
-  const window = await PostingWindow.collect(tree.parts, search, { from, to }, limits);
+  const window = await view.postings(search, { from, to }, limits);
   if (window?.span.from !== from) return undefined;
   const rows: EventRow[] = [];
   const matches = rowTestOf(query);
@@ -39,7 +37,7 @@ export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms):
   for (const posting of window.postings.reverse()) {
     if (posting.form === FORMS.ids) ids += posting.count;
     if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
-    const copies = copiesOf(tree, posting);
+    const copies = view.copiesOf(posting);
     for (const row of copies instanceof Promise ? await copies : copies) {
       if (row.counter <= afterCounter || !matches(row, posting)) continue;
       rows.push(row);

@@ -1,10 +1,18 @@
 import type { TimeSlices } from '../../async/index.js';
 import { actorId, counter, LIMITS } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
+import { ERASED_NAMESPACE, type NamespaceFilter } from '../../event/index.js';
 import type { NamespaceCount } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
 import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
 import type { KeyCursor, KeySummary, Span } from './posting.js';
+
+const BLANKS_KEY = keyOf(ERASED_NAMESPACE);
+
+export interface NamespacePage {
+  readonly namespaces: NamespaceFilter;
+  readonly after: string;
+  readonly turns: TimeSlices;
+}
 
 /** A part's cursor and its current key. */
 interface Head {
@@ -17,11 +25,7 @@ interface Head {
  */
 export async function countNamespaces(
   tree: IndexTree,
-  {
-    namespaces,
-    after,
-    turns,
-  }: { readonly namespaces: NamespaceFilter; readonly after: string; readonly turns: TimeSlices },
+  { namespaces, after, turns }: NamespacePage,
   span: Span,
 ): Promise<NamespaceCount[]> {
   const parts = tree.parts.filter((part) => part.after < span.to && part.tail.index >= span.from);
@@ -31,7 +35,7 @@ export async function countNamespaces(
   for (const { from, end } of keyRangesOf(namespaces)) {
     for (const head of heads) head.key = await head.cursor.seek(compareKeys(from, start) > 0 ? from : start);
     for (let key = leastKey(heads, end); key < end; key = leastKey(heads, end)) {
-      const matches = namespaces.matches(textOf(key));
+      const matches = key !== BLANKS_KEY && namespaces.matches(textOf(key));
       let total: KeySummary | undefined;
       for (const head of heads) {
         if (head.key !== key) continue;

@@ -11,7 +11,7 @@ interface Parts {
 }
 
 /** A promise only if the lookup must wait for the disk. */
-type Found<Value> = Value | undefined | Promise<Value | undefined>;
+export type Found<Value> = Value | undefined | Promise<Value | undefined>;
 
 /** The page with an event's record and actor, or undefined if the index does not cover it. */
 export function pageOf(tree: Parts, counter: number): Found<Posting> {

@@ -75,7 +75,7 @@ export interface SchedulePage {
   readonly next: ScheduleKey | undefined;
 }
 
-type Seeker = Pick<KeyCursor, 'seek'>;
+export type Seeker = Pick<KeyCursor, 'seek'>;
 
 /** Merges the keys of all parts. `isStored` reports whether an event counter is within the log being queried. */
 export async function schedulePage(

@@ -1,23 +1,15 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
-import {
-  ERASED_NAMESPACE,
-  type Event,
-  matchesQuery,
-  type NamespaceFilter,
-  type Query,
-  readBatch,
-} from '../../event/index.js';
+import { type Event, matchesQuery, type NamespaceFilter, type Query, readBatch } from '../../event/index.js';
 import { type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../wire/index.js';
 import { type LogMatches, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
 import { ForwardScan } from './forward-scan.js';
-import type { IndexTree } from './index-tree.js';
+import type { IndexView } from './index-view.js';
 import { inOrder } from './load.js';
-import { copiesOf } from './point-lookup.js';
 import { FORMS, type Posting, type Span } from './posting.js';
-import { PostingWindow, type WindowQuery } from './posting-window.js';
+import type { PostingWindow, WindowQuery } from './posting-window.js';
 import { planOf } from './query-plan.js';
 
 export interface SearchOptions {
@@ -67,7 +59,7 @@ export class Search {
   private readonly query: WindowQuery;
   private readonly logScan: BackwardScan | ForwardScan;
   private readonly limits: { postings: number; bytes: number; keys: number };
-  private known: { readonly tree: IndexTree; readonly version: number; readonly window: PostingWindow } | undefined;
+  private known: { readonly view: IndexView; readonly window: PostingWindow } | undefined;
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
@@ -91,18 +83,15 @@ export class Search {
    */
   async next(from: LogIndex, to: LogIndex): Promise<LogMatches> {
     const { index } = this;
-    const redaction = index.log.redaction?.();
-    const hidden = redaction && (await redaction)?.counters;
     const span = { from, to: Math.min(to, index.log.commitIndex) };
     const scans = this.scanBudget > 0 || (this.isFollowing && span.to - from < FOLLOWED_RECORDS);
-    const step = scans ? undefined : await index.query(span.to, (tree) => this.step(tree, span));
+    const step = scans ? undefined : await index.query(span.to, (view) => this.step(view, span));
     // The index drops removed records silently, so fall back to the log, which reports them.
     const valid = from > index.log.begin.index ? step : undefined;
     const found = valid === undefined || valid.kind === 'log' ? await this.scan(valid ?? span) : valid;
     this.isFollowing = !this.query.backwards && found.through === span.to;
     if (this.isFollowing) this.forget();
-    if (hidden === undefined || found.kind === 'records') return found;
-    return { ...found, events: found.events.filter(({ id }) => !hidden.has(id.counter)) };
+    return found;
   }
 
   /** Frees the postings that were collected for later steps. */
@@ -111,19 +100,19 @@ export class Search {
   }
 
   /** Returns undefined if the span is to be scanned. */
-  private async step(tree: IndexTree, { from, to }: Span): Promise<LogMatches | LogRead | undefined> {
+  private async step(view: IndexView, { from, to }: Span): Promise<LogMatches | LogRead | undefined> {
     const { query, known } = this;
-    const covered = tree.tail.index;
-    if (from > covered || from <= this.index.log.begin.index) return undefined;
+    const covered = view.tail.index;
+    if (!view.covers(from)) return undefined;
     if (query.backwards && to > covered) return { kind: 'log', from: covered + 1, to };
-    const isCurrent = known?.tree === tree && known.version === tree.version;
+    const isCurrent = known !== undefined && view.hasPostingsOf(known.view);
     const window =
       isCurrent && known.window.covers(query.backwards ? to : from)
         ? known.window
-        : await this.collect(tree, { from, to: Math.min(to, covered) });
+        : await this.collect(view, { from, to: Math.min(to, covered) });
     if (window === undefined) return undefined;
     const span = { from: Math.max(from, window.span.from), to: Math.min(to, window.span.to) };
-    const found = await this.fetch(tree, window.postings, span);
+    const found = await this.fetch(view, window.postings, span);
     const through = found.kind === 'log' ? found[query.backwards ? 'from' : 'to'] : found.through;
     // Copy the window's payloads only if a later step needs them. A small query ends with its first step.
     if (!window.covers(through + (query.backwards ? -1 : 1))) this.forget();
@@ -132,16 +121,15 @@ export class Search {
   }
 
   /** Returns undefined if there are too many keys, and allows a scan in that case. */
-  private async collect(tree: IndexTree, span: Span): Promise<PostingWindow | undefined> {
+  private async collect(view: IndexView, span: Span): Promise<PostingWindow | undefined> {
     const { query, limits } = this;
-    const { version } = tree;
     if (limits.postings > FIRST_POSTINGS) await query.turns.reserve?.();
     // Recent records are cheap to scan, so examine only a few keys if the span is short.
     const keys = Math.min(limits.keys, (span.to - span.from + 1) * (limits.keys / SAMPLED_NAMES));
-    const window = await PostingWindow.collect(tree.parts, query, span, { ...limits, keys });
+    const window = await view.postings(query, span, { ...limits, keys });
     limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
     limits.bytes = Math.min(LIMITS.readChunkBytes, limits.bytes * GROWTH);
-    this.known = window && { tree, version, window };
+    this.known = window && { view, window };
     if (window === undefined) {
       this.scanBudget = limits.keys * BYTES_PER_KEY;
       limits.keys *= GROWTH;
@@ -153,7 +141,7 @@ export class Search {
    * Reads the index's copies of the events in the first records of a span. If those records have no copies, returns
    * their range to read from the log.
    */
-  private async fetch(tree: IndexTree, postings: readonly Posting[], span: Span): Promise<LogMatches | LogRead> {
+  private async fetch(view: IndexView, postings: readonly Posting[], span: Span): Promise<LogMatches | LogRead> {
     const { backwards, turns } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
@@ -169,7 +157,7 @@ export class Search {
         isReserved = true;
         await turns.reserve?.();
       }
-      const copies = copiesOf(tree, posting);
+      const copies = view.copiesOf(posting);
       for (const row of copies instanceof Promise ? await copies : copies) {
         rows.push(row);
         bytes += row.end - row.start + row.namespace.length;
@@ -209,8 +197,7 @@ function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
     const event = eventOfRow(row);
     // If the query has no items (tag or type terms), the keys are namespaces that already match, so the event needs no
     // test.
-    if (event.namespace !== ERASED_NAMESPACE && (query.items === undefined || matchesQuery(query, event)))
-      events.push(event);
+    if (query.items === undefined || matchesQuery(query, event)) events.push(event);
     if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
   }
   return events;

@@ -4,7 +4,7 @@ import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../.
 import { END_OF_SCHEDULE } from '../../machine/stream/index.js';
 import {
   type EventIndex,
-  type IndexTree,
+  type IndexView,
   type SchedulePage,
   type ScheduleQuery,
   scanSchedule,
@@ -127,16 +127,12 @@ export class PendingEvents {
     if (this.first[0] === END_OF_SCHEDULE[0]) return { keys: [], next: undefined };
     const { group, index } = this.source;
     const query = { turns: this.turns, ...terms };
-    const run = async (tree?: IndexTree): Promise<SchedulePage> => {
+    const run = async (view?: IndexView): Promise<SchedulePage> => {
       const { firstCounter, index: removed } = firstOf(group);
-      const cursors = tree?.parts.map((part) => part.cursor()) ?? [];
-      const uncovered = { from: Math.max(removed, tree?.tail.index ?? 0) + 1, to: this.through };
-      const scanned = await scanSchedule(group, uncovered, query);
-      return await schedulePage(
-        [...cursors, scanned],
-        query,
-        (each) => each >= firstCounter && each < this.nextCounter,
-      );
+      const scan = (after: number) =>
+        scanSchedule(group, { from: Math.max(removed, after) + 1, to: this.through }, query);
+      const isStored = (each: number): boolean => each >= firstCounter && each < this.nextCounter;
+      return await (view?.schedulePage(scan, query, isStored) ?? schedulePage([await scan(0)], query, isStored));
     };
     return await retryIfOvertaken(group, async () => (await index.query(this.through, run)) ?? (await run()));
   }

@@ -62,8 +62,7 @@ export class Scheduler {
     const wakeMs = clock.nowMs() + (clock.isExact === true ? waitMs : Math.min(waitMs, LIMITS.scheduleClockMs));
     this.deadline.set(Math.max(wakeMs, this.pausedUntilMs));
     // Opening the index can be slow after a restart, so start before the event is due.
-    const { index, group } = this.source;
-    if (waitMs < LIMITS.indexIdleMs && !index.isOpen) void index.query(group.state.appliedIndex, async () => undefined);
+    if (waitMs < LIMITS.indexIdleMs) this.source.index.warmUp();
   }
 
   stop(): void {

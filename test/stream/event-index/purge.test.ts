@@ -173,7 +173,8 @@ function factsOf(posting: Posting): [counter: number, fact: unknown][] {
 
 /** Lists the whole index, and checks the counts that listings rely on. */
 async function contentOf(stream: Stream, isKept: (counter: number) => boolean): Promise<string[] | undefined> {
-  return await stream.index.query(stream.group.commitIndex, async ({ parts }) => {
+  return await stream.index.query(stream.group.commitIndex, async (view) => {
+    const { parts } = view['tree'];
     const lines: string[] = [];
     for (const cursor of parts.map((part) => part.cursor())) {
       for (let key = await cursor.seek('\0'); key !== undefined; key = await cursor.seek(`${key}\0`)) {
