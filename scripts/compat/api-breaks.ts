@@ -84,16 +84,16 @@ class Comparison {
   }
 }
 
-function resolve(shape: Shape, types: Members): Shape {
+export function resolve(shape: Shape, types: Members): Shape {
   return typeof shape === 'string' && shape.startsWith('$') ? (types[shape] ?? shape) : shape;
 }
 
-function variantsOf(shape: Shape, types: Members): Shape[] {
+export function variantsOf(shape: Shape, types: Members): Shape[] {
   const resolved = resolve(shape, types);
   return Array.isArray(resolved) ? resolved.flatMap((each) => variantsOf(each, types)) : [shape];
 }
 
-function isMembers(shape: Shape): shape is Members {
+export function isMembers(shape: Shape): shape is Members {
   return typeof shape === 'object' && !Array.isArray(shape);
 }
 
@@ -111,6 +111,6 @@ function primitiveOf(literal: Shape): string | undefined {
     : undefined;
 }
 
-function labelOf(shape: Shape): string {
+export function labelOf(shape: Shape): string {
   return typeof shape === 'string' ? shape : `{ ${Object.keys(shape).join(', ')} }`;
 }

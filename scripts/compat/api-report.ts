@@ -27,7 +27,8 @@ export const INTERNAL = 'internal';
 /** The key that marks an instance of a class. */
 export const CLASS = '(class)';
 
-const ENTRIES = {
+/** Maps each entry point to its folder in `src`. */
+export const ENTRIES = {
   'flotilla/client': 'client',
   'flotilla/offline': 'offline',
   'flotilla/testing': 'testing',

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { apiBreaks } from '../../scripts/compat/api-breaks.js';
-import { apiReport, type Members } from '../../scripts/compat/api-report.js';
+import { apiReport, ENTRIES, type Members } from '../../scripts/compat/api-report.js';
 import { cliFlags } from '../../scripts/compat/cli-flags.js';
+import { FROZEN_RELEASE, internalsGrowth } from '../../scripts/compat/internals-growth.js';
 import {
   CURRENT_API_PATH,
   missingFrom,
@@ -31,6 +34,18 @@ test('removing an export or a method that 0.3.0 added is reported', () => {
   const breaks = apiBreaks(readApi(recordPath('1e824f7', 'api.yaml')), reduced);
   for (const name of ['flotilla/client type ClientOf', 'FlotillaClient.findReceipt'])
     assert.ok(breaks.includes(`${name}: removed`), `${name} in ${breaks}`);
+});
+
+test("the node's internals expose no more than in 0.3.0", () => {
+  const added = internalsGrowth(readApi(recordPath(FROZEN_RELEASE, 'api.yaml')), current);
+  assert.deepEqual(added, [], `mark ${added.join(', ')} as @internal`);
+});
+
+test('each entry point lists its names', () => {
+  for (const [entry, folder] of Object.entries(ENTRIES)) {
+    const source = readFileSync(join(ROOT, 'src', folder, 'index.ts'), 'utf8');
+    assert.doesNotMatch(source, /^export (type )?\*/m, `${entry} uses "export *"; list the names instead`);
+  }
 });
 
 for (const release of releases()) {
