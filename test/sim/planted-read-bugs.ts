@@ -9,7 +9,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
       started({ index }) {
         const query = index.query.bind(index);
         index.query = (through, run) =>
-          query(0, (tree) => run(Object.create(tree, { tail: { value: { ...tree.tail, index: through } } })));
+          query(0, (view) => run(Object.create(view, { tail: { value: { ...view.tail, index: through } } })));
       },
     },
   },
