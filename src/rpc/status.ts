@@ -7,6 +7,7 @@ import {
   isAmbiguous,
   isEncodingFailure,
   mayHaveBeenSent,
+  transportable,
 } from './grpc-internals/index.js';
 import { connectionError, interruptedCallError } from './transport-errors.js';
 
@@ -17,9 +18,6 @@ const LEADER_TRAILER = 'flotilla-leader';
 const NO_EFFECT_TRAILER = 'flotilla-no-effect';
 /** The retry delay in milliseconds. This is a standard gRPC trailer, which clients with a retry policy obey. */
 const RETRY_TRAILER = 'grpc-retry-pushback-ms';
-
-/** Longer error messages are truncated, so that the trailers stay within the receiver's size limit. */
-const MESSAGE_LENGTH_MAX = 1024;
 
 /** The error to show to a caller. Unexpected errors reveal no details. */
 export function publicError(error: unknown): FlotillaError {
@@ -104,12 +102,6 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   [GrpcStatus.NOT_FOUND]: 'NOT_FOUND',
   [GrpcStatus.RESOURCE_EXHAUSTED]: 'MESSAGE_TOO_LARGE',
 };
-
-/** Truncates a message and replaces lone surrogates, on which the `encodeURI` call in grpc-js would throw. */
-function transportable(message: string): string {
-  const cut = message.length > MESSAGE_LENGTH_MAX ? `${message.slice(0, MESSAGE_LENGTH_MAX)}…` : message;
-  return cut.replace(/\p{Surrogate}/gu, '\uFFFD');
-}
 
 function codeOfTransport(failed: StatusObject): ErrorCode {
   if (isEncodingFailure(failed)) return 'INTERNAL';

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { ERROR_DOCS, errorDocs } from '../../scripts/error-docs.js';
 import { ERRORS } from '../../src/base/index.js';
+import { errorTextUses } from './error-text-rules.js';
 
 const GRPC_STATUSES = new Set([
   ...[
@@ -45,4 +47,8 @@ test('errors with an unknown outcome are not retryable', () => {
   assert.equal(ERRORS.OUTCOME_UNKNOWN.retryable, false);
   assert.equal(ERRORS.DEADLINE_EXCEEDED.retryable, false);
   assert.equal(ERRORS.OUTCOME_UNKNOWN.exit, 4);
+});
+
+test('only adapters depend on the text of an error', () => {
+  assert.deepEqual(errorTextUses(fileURLToPath(new URL('../..', import.meta.url))), []);
 });

@@ -109,7 +109,7 @@ function parse(root: string, path: string): ts.SourceFile {
   return ts.createSourceFile(path, read(root, path), ts.ScriptTarget.Latest, true);
 }
 
-function findings(source: ts.SourceFile, judge: (node: ts.Node) => string | undefined): Finding[] {
+export function findings(source: ts.SourceFile, judge: (node: ts.Node) => string | undefined): Finding[] {
   const found: Finding[] = [];
   const visit = (node: ts.Node): void => {
     const what = judge(node);

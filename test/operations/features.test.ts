@@ -34,7 +34,7 @@ test('append and produce require keys, tags and query conditions', () => {
 
 test('a batch is neither relayed nor proposed before its features are active', () => {
   const relayAt = (version: number) =>
-    new AppendAdmission({ limits: {}, activeVersion: () => version } as never).toRelayed({
+    new AppendAdmission({ limits: { eventDataBytes: 1024 }, activeVersion: () => version } as never).toRelayed({
       stream: '',
       content: { kind: 'packed', packed: TAGGED },
     });

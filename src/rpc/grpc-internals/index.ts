@@ -18,4 +18,5 @@ export {
   isAmbiguous,
   isEncodingFailure,
   mayHaveBeenSent,
+  transportable,
 } from './status-texts.js';

@@ -72,3 +72,12 @@ export function cleanDetails(details: string): string {
     .replace(/\.? *Resolution note:.*$/s, '')
     .replace(/^Deadline exceeded after ([\d.]+)s.*$/s, 'no answer within $1 s');
 }
+
+/** Longer error messages are truncated, so that the trailers stay within the receiver's size limit. */
+const MESSAGE_LENGTH_MAX = 1024;
+
+/** Truncates a message and replaces lone surrogates, on which the `encodeURI` call in grpc-js would throw. */
+export function transportable(message: string): string {
+  const cut = message.length > MESSAGE_LENGTH_MAX ? `${message.slice(0, MESSAGE_LENGTH_MAX)}…` : message;
+  return cut.replace(/\p{Surrogate}/gu, '\uFFFD');
+}
