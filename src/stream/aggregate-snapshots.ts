@@ -1,5 +1,5 @@
 import type { TimeSlices } from '../async/index.js';
-import { type LogIndex, logIndex, VERSION_4, VERSION_5 } from '../base/index.js';
+import { type LogIndex, logIndex } from '../base/index.js';
 import {
   type AggregateSnapshot,
   decodeAggregateSnapshot,
@@ -12,6 +12,7 @@ import {
   snapshotBytes,
   snapshotCommand,
 } from '../machine/stream/index.js';
+import { FEATURES } from '../operations/index.js';
 import type { EventIndex } from './event-index/index.js';
 import { UNSLICED } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamOptions } from './stream-group.js';
@@ -37,7 +38,7 @@ export class AggregateSnapshots {
 
   /** Whether a snapshot can be saved now and would then be found. */
   get isAvailable(): boolean {
-    return this.options.activeVersion.current >= VERSION_4 && this.index.isUsable;
+    return this.options.activeVersion.has(FEATURES.snapshots) && this.index.isUsable;
   }
 
   /** A number that changes whenever the snapshots are discarded. It is 0 until cluster version 5 is active. */
@@ -45,7 +46,7 @@ export class AggregateSnapshots {
     const { group, activeVersion } = this.options;
     // The stream's log can show that version 5 is active before this node's copy of the cluster state does.
     const ledger = group.state.machine.snapshotLedger;
-    return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
+    return ledger?.validFrom ?? (activeVersion.has(FEATURES.snapshotDiscarding) ? EMPTY_LEDGER.validFrom : 0);
   }
 
   /** The space that the snapshots take, and may take. Undefined before cluster version 5, which starts to track it. */
@@ -89,7 +90,7 @@ export class AggregateSnapshots {
       const lead = stored.lastId.counter - snapshot.lastId.counter;
       if (lead > 0 || (lead === 0 && Buffer.compare(stored.state, snapshot.state) === 0)) return 'superseded';
     }
-    const content = activeVersion.current >= VERSION_5 ? snapshot : { ...snapshot, account: undefined };
+    const content = activeVersion.has(FEATURES.snapshotAccounts) ? snapshot : { ...snapshot, account: undefined };
     try {
       await group.execute(snapshotCommand(group.self, content, generation));
       return 'saved';

@@ -1,12 +1,10 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
-import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4, VERSION_5 } from '../base/index.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import {
-  conditionNeedsVersion5,
   DEAD_LETTERS_FLAG,
   ERASED_NAMESPACE,
   type Event,
   hasSchedules,
-  hasTags,
   type NamespaceFilter,
   type NewEvent,
   NO_PRODUCER,
@@ -35,6 +33,7 @@ import {
   type UnplacedEvents,
   type ValidationChanges,
 } from '../machine/stream/index.js';
+import { FEATURES, type Feature } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import {
   batchesOf,
@@ -73,12 +72,7 @@ import { Scheduler } from './schedule/scheduler.js';
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
 import { ValidationQueue } from './validation-queue.js';
-import { requireFeature, type VersionedFeature } from './version-wait.js';
-
-const SCHEDULING: VersionedFeature = { name: 'scheduled delivery', version: VERSION_4 };
-const TAGS: VersionedFeature = { name: 'an event with tags', version: VERSION_5 };
-const KEYS: VersionedFeature = { name: 'an idempotency key', version: VERSION_5 };
-const QUERIES: VersionedFeature = { name: 'a condition with a query', version: VERSION_5 };
+import { missingFeature, requireFeature } from './version-wait.js';
 
 /** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {
@@ -208,7 +202,7 @@ export class Stream {
    */
   get erasureGeneration(): number | undefined {
     const { erasureIndex, erasureGeneration } = this.state;
-    return erasureIndex > 0 || this.options.activeVersion.current >= VERSION_5 ? erasureGeneration : undefined;
+    return erasureIndex > 0 || this.options.activeVersion.has(FEATURES.erasure) ? erasureGeneration : undefined;
   }
 
   /** The first readable position. */
@@ -293,13 +287,13 @@ export class Stream {
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
     const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
-    // A client may learn that version 4 is active before this node does.
-    const sent = this.options.activeVersion.current < VERSION_4 ? decompressBody(batch.body) : batch.body;
+    // A client may learn that compression is active before this node does.
+    const sent = this.options.activeVersion.has(FEATURES.compression) ? batch.body : decompressBody(batch.body);
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
-      const missing = this.missingFeature(sent, batch);
+      const missing = missingFeature(this.options.activeVersion, sent, batch);
       const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
       const body = check?.body ?? sent;
       const claim = key && (await this.keys.claim(key, sent));
@@ -319,17 +313,6 @@ export class Stream {
     }
   }
 
-  /** The feature of an append that needs a higher cluster version than the active one, if any. */
-  private missingFeature(
-    { body }: PackedBody,
-    { conditions = [], key }: BatchOptions = {},
-  ): VersionedFeature | undefined {
-    if (this.options.activeVersion.current >= VERSION_5) return undefined;
-    if (key !== undefined) return KEYS;
-    if (hasTags(body)) return TAGS;
-    return conditions.some(({ terms }) => conditionNeedsVersion5(terms)) ? QUERIES : undefined;
-  }
-
   /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
   private mustQueue(body: PackedBody): boolean {
     const mustWait = !this.validationQueue.isEmpty || this.isThrottled || hasSchedules(body.body);
@@ -342,7 +325,7 @@ export class Stream {
 
   private validateQueued(
     sent: PackedBody,
-    missing: VersionedFeature | undefined,
+    missing: Feature | undefined,
   ): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
@@ -350,7 +333,7 @@ export class Stream {
       if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
-      if (isScheduled) await requireFeature(this.options, SCHEDULING, this.startedMs, arrivedMs);
+      if (isScheduled) await requireFeature(this.options, FEATURES.scheduling, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
       const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };

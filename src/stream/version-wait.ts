@@ -51,5 +51,3 @@ export async function requireFeature(
     await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
   }
 }
-
-export type VersionedFeature = Feature;
