@@ -25,17 +25,17 @@ export interface VersionedAppend {
   readonly conditions: readonly ConditionTerms[] | undefined;
 }
 
-interface WebhookRequest {
+export interface WebhookRequest {
   readonly settings: { readonly headers?: object | undefined; readonly uniqueIds?: boolean | undefined };
 }
 
-interface FilteredRequest {
+export interface FilteredRequest {
   readonly filter?: QueryTerms | undefined;
   readonly settings?: { readonly filter?: QueryTerms | undefined } | undefined;
   readonly snapshotKey?: string | undefined;
 }
 
-interface AccountRequest {
+export interface AccountRequest {
   readonly permissions: readonly Permission[];
 }
 
