@@ -92,9 +92,10 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   'an event that awaits a retry unblocks its namespace': {
     foundWith: 6,
     bug: inRunners((runner) => {
-      const redeliverAfter = runner['redeliverAfter'].bind(runner);
-      runner['redeliverAfter'] = (pauseMs, open) => {
-        runner['lanes'].settled(open);
+      const workingSet = runner['workingSet'];
+      const redeliverAfter = workingSet.redeliverAfter.bind(workingSet);
+      workingSet.redeliverAfter = (pauseMs, open) => {
+        workingSet['lanes'].settled(open);
         redeliverAfter(pauseMs, open);
       };
     }),
@@ -102,8 +103,9 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   'all leases expire with the first one': {
     foundWith: 6,
     bug: inRunners((runner) => {
-      const expireLeases = runner['expireLeases'].bind(runner);
-      runner['expireLeases'] = (nowMs) => expireLeases(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
+      const settlements = runner['settlements'];
+      const expireLeases = settlements['expireLeases'].bind(settlements);
+      settlements['expireLeases'] = (nowMs) => expireLeases(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
     }),
   },
   /** A re-elected leader keeps its old leases, although their events have since been settled under another leader. */

@@ -21,6 +21,7 @@ test('leases are found by id and expire on time after any sequence of grants, ex
         const [chosen] = step === 'give' ? [] : held.splice(choice % held.length, 1);
         if (chosen === undefined) {
           const open = openEvent(untilMs + 1);
+          open.moveTo('queued');
           held.push({ id: leases.grant(open, { member, untilMs, isStarted: false }), open, untilMs });
         } else if (step === 'extend') {
           leases.extend(chosen.open, { member, untilMs, isStarted: true });

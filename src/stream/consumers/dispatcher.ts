@@ -58,7 +58,8 @@ export class Dispatcher {
   }
 
   /** Queues an event for redelivery. */
-  again(open: OpenEvent): void {
+  requeue(open: OpenEvent): void {
+    open.moveTo('queued');
     const { history } = open;
     if (history?.declinedBy !== undefined) this.declined.add(open, history.declinedBy);
     else (history?.isIsolated === true ? this.isolated : this.returned).push(open);

@@ -39,7 +39,7 @@ export class Lanes {
       if (lane.first !== open || lane.holds > 0) return false;
     }
     if (open.history !== undefined) return true;
-    this.ready.push(open);
+    this.enqueue(open);
     return false;
   }
 
@@ -91,7 +91,7 @@ export class Lanes {
     const { lane, behind } = open;
     if (lane === undefined) return;
     this.shift(lane, open);
-    if (behind !== undefined) this.ready.push(behind);
+    if (behind !== undefined) this.enqueue(behind);
   }
 
   /** Removes matching events from the ready queue. They stay first in their lanes until they are settled. */
@@ -117,6 +117,11 @@ export class Lanes {
     }
     lane.last = last;
     return taken;
+  }
+
+  private enqueue(open: OpenEvent): void {
+    open.moveTo('queued');
+    this.ready.push(open);
   }
 
   private laneOf(open: OpenEvent): Lane | undefined {

@@ -47,6 +47,7 @@ export class Leases {
 
   /** Leases an event and returns the delivery id. */
   grant(open: OpenEvent, lease: Lease): number {
+    open.moveTo('leased');
     const number = ++this.given;
     let page = this.pages.get(pageOf(number));
     if (page === undefined) {
@@ -75,6 +76,7 @@ export class Leases {
     if (lease.untilMs < this.firstEndMs) this.firstEndMs = lease.untilMs;
   }
 
+  /** The caller must move the event to another state. */
   end(open: OpenEvent): void {
     const page = present(this.pages.get(pageOf(open.delivery)), 'the lease has no page');
     page.events[open.delivery % PAGE_EVENTS] = undefined;

@@ -16,7 +16,7 @@ const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
 export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
   const held = new Map<Lease | ConsumerState, number>();
   for (const open of leases.all()) {
-    if (open.isSettling) continue;
+    if (open.state === 'settling') continue;
     const lease = leaseOf(open);
     held.set(processOf(lease), (held.get(processOf(lease)) ?? lease.member.lostInSilence) + 1);
   }

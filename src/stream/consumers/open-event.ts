@@ -1,9 +1,10 @@
-import type { Counter } from '../../base/index.js';
+import { AssertionFailure, type Counter } from '../../base/index.js';
 import { type Event, sizeOf, withTags } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import type { QueuedEvent } from '../schedule/due-copies.js';
 import type { Lease } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
+import { type DeliveryState, TRANSITIONS } from './delivery-state.js';
 
 /**
  * The approximate memory overhead of an event (excluding its strings and data), of each metadata pair and of each tag.
@@ -67,15 +68,12 @@ export class OpenEvent {
   lane: Lane | undefined = undefined;
   /** The next event in the lane. */
   behind: OpenEvent | undefined = undefined;
-  /**
-   * These three fields apply while a consumer holds the event: its lease, its delivery number, and whether a settlement
-   * is being committed.
-   */
+  /** The lease and the delivery number apply while the event is `leased` or `settling`. */
   lease: Lease | undefined = undefined;
   delivery = 0;
-  isSettling = false;
   /** An erased event is not redelivered or parked, and its content is not quoted anywhere. */
   isErased = false;
+  private currentState: DeliveryState = 'waiting';
   private readonly shared: Shared;
   private readonly offset: number;
   private readonly length: number;
@@ -94,6 +92,18 @@ export class OpenEvent {
     this.parentId = event.parentId;
     this.metadata = event.metadata;
     this.tags = event.tags;
+  }
+
+  get state(): DeliveryState {
+    return this.currentState;
+  }
+
+  /** Changes the state, and asserts that {@link TRANSITIONS} allows it. */
+  moveTo(state: DeliveryState): void {
+    // With `assert`, every transition would build the message.
+    if (!TRANSITIONS[this.currentState].includes(state))
+      throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
+    this.currentState = state;
   }
 
   get event(): Event {

@@ -212,6 +212,7 @@ export class ReadAhead {
     this.endStarving();
     const { events, cursors } = this.deferred.evict(memory.bytes / 2);
     if (events.length === 0) return false;
+    for (const open of events) open.moveTo('closed');
     progress.pass({ events, cursors });
     memory.changed(-weightOf(events));
     return true;

@@ -1,0 +1,217 @@
+import { FlotillaError, invalidArgument } from '../../base/index.js';
+import type { Proposed } from '../../machine/index.js';
+import type { AttemptReport } from '../../machine/stream/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
+import { shortReason } from '../system-copy.js';
+import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from './consumer.js';
+import type { Dispatcher } from './dispatcher.js';
+import { type Leases, leaseOf } from './leases.js';
+import { endLostLeases, type LossCause } from './lost-leases.js';
+import type { OpenEvent } from './open-event.js';
+import { parkedCopy } from './parked.js';
+import { NO_CHANGES, type ProgressCommitter } from './progress-committer.js';
+import type { WorkingSet, WorkingSetOptions } from './working-set.js';
+
+export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' | 'dispatcher' | 'signal' | 'plan'> {
+  readonly groupName: string;
+  readonly clock: Clock;
+  readonly leases: Leases;
+  readonly workingSet: WorkingSet;
+}
+
+/** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
+const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
+
+/** Decides and commits the outcome of each delivery, whether its consumer responds, times out or leaves. */
+export class Settlements {
+  private readonly options: SettlementsOptions;
+  private readonly progress: ProgressCommitter;
+  private readonly leases: Leases;
+  private readonly dispatcher: Dispatcher;
+  private readonly workingSet: WorkingSet;
+  private readonly parking = new Set<OpenEvent>();
+  private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
+
+  constructor(options: SettlementsOptions) {
+    this.options = options;
+    this.progress = options.progress;
+    this.leases = options.leases;
+    this.dispatcher = options.dispatcher;
+    this.workingSet = options.workingSet;
+  }
+
+  /** The events whose outcome is pending: those that are `leased`, `settling` or `parking`. */
+  held(): OpenEvent[] {
+    return [...this.leases.all(), ...this.parking];
+  }
+
+  async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
+    const { acknowledged, refused, extended, batch, report } = settlement;
+    const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
+    if (hasDuplicates(ids))
+      throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
+    if (settlement.cancelsCredit === true) member.credit = 0;
+    if (member.lostInSilence > 0) this.options.plan();
+    member.lostInSilence = 0;
+    const expired: number[] = [];
+    const find = (id: number): OpenEvent | undefined => {
+      const open = this.leases.get(id);
+      if (open?.lease?.member === member && open.state === 'leased') return open;
+      if (batch !== undefined)
+        throw new FlotillaError(
+          'DELIVERY_EXPIRED',
+          `this consumer no longer holds delivery ${id}; nothing was appended`,
+        );
+      expired.push(id);
+      return undefined;
+    };
+    const settled = acknowledged.map(find).filter((open) => open !== undefined);
+    const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
+    const held = new Set(settlement.held);
+    const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
+    for (const open of extended.map(find))
+      if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
+    this.scheduleExpiry();
+    member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
+    const refusing = Promise.all(failures.map(({ open, refusal }) => open && this.nack(open, refusal, report)));
+    const [place] = await Promise.all([this.acknowledge(settled, settlement, refusing), refusing]);
+    if (expired.length > 0) throw new ExpiredDeliveries(expired);
+    return place;
+  }
+
+  /** Ends the leases of a consumer that has left. See `ConsumerHandle.leave`. */
+  revoke(member: ConsumerState, isDismissed: boolean): void {
+    const held = this.leases.all().filter((open) => open.lease?.member === member && open.state === 'leased');
+    if (isDismissed) for (const open of held) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
+    else this.lose(held, 'disconnect');
+  }
+
+  /** Appends the parked copy atomically with the progress. */
+  async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
+    if (open.isErased) return await this.retry(open, 0, report);
+    const body = parkedCopy(this.options.groupName, open, reason);
+    open.moveTo('parking');
+    this.parking.add(open);
+    try {
+      await this.progress.commitWithBatch({ ...NO_CHANGES, settled: [open], parked: 1, report }, { body, isOwn: true });
+    } catch (error) {
+      // The log is overloaded or the disk is full.
+      this.workingSet.redeliverAfter(this.dispatcher.settings.backoffMaxMs, open);
+      throw error;
+    } finally {
+      this.parking.delete(open);
+    }
+    this.workingSet.close([open]);
+  }
+
+  /** Sets the timer for the first lease that can expire. */
+  scheduleExpiry(): void {
+    const { clock } = this.options;
+    const { firstEndMs: endMs, size } = this.leases;
+    if (size === 0 || this.options.signal.aborted || (this.expiry !== undefined && this.expiry.endMs <= endMs)) return;
+    this.expiry?.timer.cancel();
+    const timer = clock.after(Math.max(Math.floor(size * EXPIRY_PAUSE_MS_PER_LEASE), endMs - clock.nowMs()), () => {
+      this.expiry = undefined;
+      this.expireLeases(clock.nowMs());
+    });
+    this.expiry = { timer, endMs };
+  }
+
+  stop(): void {
+    this.expiry?.timer.cancel();
+  }
+
+  private async acknowledge(
+    settled: readonly OpenEvent[],
+    { batch, report, refused }: Settlement,
+    refusing: Promise<unknown>,
+  ): Promise<Proposed | undefined> {
+    if (batch === undefined && settled.length === 0) return undefined;
+    for (const open of settled) open.moveTo('settling');
+    const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
+    let place: Proposed | undefined;
+    try {
+      // Commit the rejections first, because no part of a settlement may fail after its batch is committed.
+      if (batch !== undefined && refused.length > 0) await refusing;
+      if (batch === undefined) await this.progress.commit(changes);
+      else place = await this.progress.commitWithBatch(changes, batch);
+    } catch (error) {
+      // The consumer keeps the events and may settle them again.
+      for (const open of settled) open.moveTo('leased');
+      this.renew(settled);
+      throw error;
+    }
+    for (const open of settled) this.leases.end(open);
+    this.workingSet.close(settled);
+    return place;
+  }
+
+  private renew(events: readonly OpenEvent[]): void {
+    for (const open of events) this.leases.extend(open, this.dispatcher.newLease(leaseOf(open).member, true));
+    this.scheduleExpiry();
+  }
+
+  /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
+  private async nack(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
+    const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
+    const { member } = leaseOf(open);
+    this.leases.end(open);
+    this.options.plan();
+    const history = open.requireHistory();
+    history.lastMember = member;
+    if (refusal.isDeclined === true) {
+      history.declinedBy = [...(history.declinedBy ?? []).filter((each) => this.dispatcher.members.has(each)), member];
+      return this.workingSet.redeliverAfter(0, open);
+    }
+    // If a consumer releases an isolated event without starting it, delay the redelivery. Otherwise the dispatcher
+    // would at once stop sending that consumer other events again, to make room for this one.
+    if (refusal.isReleased === true)
+      return this.workingSet.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
+    history.failures++;
+    history.batchLimit = undefined;
+    if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
+    if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
+      await this.park(open, refusal.parkedFor ?? history.parkingReason, report);
+    else
+      await this.retry(
+        open,
+        refusal.retryMs ?? Math.min(backoffMaxMs, backoffMs * 2 ** (history.failures - 1)),
+        report,
+      );
+  }
+
+  private lose(lost: readonly OpenEvent[], cause: LossCause): void {
+    if (lost.length === 0) return;
+    const charged = endLostLeases(this.leases, lost, cause);
+    for (const open of lost) {
+      const { failures, parkingReason } = open.requireHistory();
+      const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;
+      // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
+      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(() => undefined);
+    }
+    this.options.plan();
+  }
+
+  private retry(open: OpenEvent, delayMs: number, report?: AttemptReport): Promise<void> {
+    open.requireHistory().declinedBy = undefined;
+    const failed = [open.requireHistory().toFailedEvent(open.key, this.options.clock.utcMs(), delayMs)];
+    const recorded = this.progress.commit({ ...NO_CHANGES, failed, retried: open, report });
+    this.workingSet.redeliverAfter(delayMs, open);
+    return recorded;
+  }
+
+  private expireLeases(nowMs: number): void {
+    const ending = this.leases.expiringBy(nowMs);
+    const lost = ending.filter(({ state }) => state === 'leased');
+    for (const member of new Set(lost.map((open) => leaseOf(open).member)))
+      member.port.expired?.(lost.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open)));
+    this.lose(lost, 'timeout');
+    // A lease does not end while its acknowledgement is being committed.
+    this.renew(ending.filter(({ state }) => state === 'settling'));
+  }
+}
+
+/** Optimized for ascending ids, because events are nearly always settled in delivery order. */
+function hasDuplicates(ids: readonly number[]): boolean {
+  return ids.some((id, at) => at > 0 && id <= (ids[at - 1] ?? 0)) && new Set(ids).size < ids.length;
+}

@@ -1,0 +1,263 @@
+import { CounterSet, LIMITS } from '../../base/index.js';
+import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { Timer } from '../../raft-group/index.js';
+import { firstOf } from '../stream-group.js';
+import { Backoffs } from './backoffs.js';
+import { CarriedEvents } from './carried-events.js';
+import { DeliveryHistory } from './delivery-history.js';
+import type { Dispatcher } from './dispatcher.js';
+import { Lanes } from './lanes.js';
+import type { OpenEvent } from './open-event.js';
+import type { ProgressCommitter } from './progress-committer.js';
+import { ReadAhead, type ReadAheadOptions } from './read-ahead.js';
+
+export type SourceOptions = Pick<ReadAheadOptions, 'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'>;
+
+export interface WorkingSetOptions {
+  readonly source: SourceOptions;
+  readonly progress: ProgressCommitter;
+  readonly dispatcher: Dispatcher;
+  /** Aborted when the runner stops. */
+  readonly signal: AbortSignal;
+  /** Schedules a dispatch. */
+  readonly plan: () => void;
+  readonly onReadFailed: (error: unknown) => void;
+}
+
+/** One pass over the log, with one filter and order. */
+interface Reading {
+  readonly readAhead: ReadAhead;
+  readonly ending: AbortController;
+  ended: Promise<void>;
+}
+
+/** Admits a consumer group's events to memory, queues them for each delivery, and closes them. */
+export class WorkingSet {
+  readonly backoffs: Backoffs;
+  private readonly options: WorkingSetOptions;
+  private readonly source: SourceOptions;
+  private readonly progress: ProgressCommitter;
+  private readonly dispatcher: Dispatcher;
+  private readonly carried = new CarriedEvents();
+  private reading: Reading;
+  /** The histories of events that were delivered before reading started, by event key. */
+  private histories: ReadonlyMap<number, DeliveryHistory> = new Map();
+  /**
+   * The events that were erased since the last read finished. The next read may have started before their erasure, and
+   * may still return them.
+   */
+  private erased = CounterSet.EMPTY;
+  private positionTimer: Timer | undefined;
+
+  constructor(options: WorkingSetOptions) {
+    this.options = options;
+    this.source = options.source;
+    this.progress = options.progress;
+    this.dispatcher = options.dispatcher;
+    this.backoffs = new Backoffs(options.source.clock, (open) => this.requeue(open));
+    this.reading = this.newReading(options.source.group);
+  }
+
+  get isSuspended(): boolean {
+    return this.reading.ending.signal.aborted;
+  }
+
+  private get lanes(): Lanes {
+    return this.dispatcher.lanes;
+  }
+
+  private get readAhead(): ReadAhead {
+    return this.reading.readAhead;
+  }
+
+  start(): void {
+    this.reading.ended = this.readAhead.run().catch(this.options.onReadFailed);
+  }
+
+  /** Call when the log or the consumers may have changed. */
+  wake(): void {
+    this.readAhead.wake();
+  }
+
+  /** Carries the `held` events and drops all others. Resolves when all progress so far is committed. */
+  async suspend(held: readonly OpenEvent[]): Promise<void> {
+    const { reading, dispatcher, carried, source } = this;
+    this.endReading();
+    carried.carry(held, reading.readAhead.firstCounter);
+    const dropped = [...this.backoffs.take(() => true), ...dispatcher.takeReady(() => true)];
+    for (const open of dropped) open.moveTo('closed');
+    this.histories = new Map(
+      [...dropped, ...carried.all()].flatMap(({ key, history }) => (history === undefined ? [] : [[key, history]])),
+    );
+    await reading.ended;
+    await this.progress.drain();
+    source.memory.changed(-source.memory.bytes);
+  }
+
+  /** Reads the unsettled events again. The key of a carried event stays blocked until that event's delivery ends. */
+  resume(group: ConsumerGroup): void {
+    this.dispatcher.lanes = new Lanes(group.settings);
+    for (const open of this.carried.all()) this.lanes.hold(open);
+    this.progress.rewind(group.position);
+    this.reading = this.newReading(group);
+    this.start();
+  }
+
+  /** Resolves when the events with earlier failures are in memory, as far as there is room. */
+  async loadFailed(): Promise<void> {
+    await Promise.race([this.readAhead.fill(), this.reading.ended]);
+  }
+
+  /** Drops erased events. Those that are `held` are only marked, and are dropped when their deliveries end. */
+  erase(counters: CounterSet, held: readonly OpenEvent[]): void {
+    this.progress.hidesNames = true;
+    this.erased = CounterSet.union([this.erased, counters]);
+    for (const open of held) open.isErased ||= counters.has(open.key);
+    // The error of any event may quote an erased one, and would be stored if that event were parked.
+    const failed = [...held, ...this.backoffs.all(), ...this.dispatcher.queued()].flatMap(
+      ({ history }) => history ?? [],
+    );
+    for (const history of [...failed, ...this.histories.values()]) history.lastError = undefined;
+    if (!this.isSuspended) this.drop(({ key }) => counters.has(key), false);
+  }
+
+  /** Queues an event after a delay, or closes it if this object must not be delivered again. */
+  redeliverAfter(delayMs: number, open: OpenEvent): void {
+    if (this.options.signal.aborted) {
+      open.moveTo('closed');
+      return;
+    }
+    if (open.history !== undefined) open.history.retryAtMs = this.source.clock.nowMs() + delayMs;
+    if (open.isCarried) {
+      open.moveTo('closed');
+      this.endCarried(open, false);
+    } else if (open.isErased || open.key < firstOf(this.source.log.group).firstCounter)
+      this.skip([open], [], !open.isErased);
+    else if (delayMs <= 0) this.requeue(open);
+    else this.backoffs.add(open, delayMs);
+  }
+
+  /** Closes events that were acknowledged, parked or skipped, and unblocks their lanes. */
+  close(settled: readonly OpenEvent[]): void {
+    const hasCarried = this.carried.size > 0;
+    for (const open of settled) {
+      open.moveTo('closed');
+      if (open.isCarried) this.endCarried(open, true);
+      else this.lanes.settled(open);
+    }
+    this.readAhead.closed(hasCarried ? settled.filter(({ isCarried }) => !isCarried) : settled);
+    this.options.plan();
+    this.schedulePositionCommit();
+  }
+
+  stop(): void {
+    this.positionTimer?.cancel();
+    this.backoffs.stop();
+    this.source.memory.close();
+    this.endReading();
+  }
+
+  private newReading(group: ConsumerGroup): Reading {
+    const { lanes, progress, dispatcher, source } = this;
+    const stored = group.failed.map((failure) => [failure[0], DeliveryHistory.from(failure, source.clock)] as const);
+    this.histories = new Map([...stored, ...this.histories]);
+    const ending = new AbortController();
+    const readAhead = new ReadAhead({
+      ...source,
+      ...{ group, lanes, progress, dispatcher, signal: ending.signal },
+      carriedThrough: this.carried.lastKey,
+      onRead: (events) => this.add(events),
+      onRemoved: (firstCounter) => this.drop(({ key }) => key < firstCounter, true),
+    });
+    return { readAhead, ending, ended: Promise.resolve() };
+  }
+
+  private endReading(): void {
+    this.reading.ending.abort();
+    this.readAhead.wake();
+  }
+
+  private add(events: readonly OpenEvent[]): void {
+    const { histories, carried, lanes } = this;
+    for (const open of events) {
+      if (histories.size > 0) open.history = histories.get(open.key);
+      if (carried.isSettled(open)) this.dropDuplicate(open);
+      else if (lanes.add(open)) this.redeliverWhenDue(open);
+    }
+    const { erased } = this;
+    this.erased = CounterSet.EMPTY;
+    if (erased !== CounterSet.EMPTY) this.drop(({ key }) => erased.has(key), false);
+    this.options.plan();
+    this.schedulePositionCommit();
+  }
+
+  private redeliverWhenDue(open: OpenEvent): void {
+    this.redeliverAfter((open.history?.retryAtMs ?? Number.NEGATIVE_INFINITY) - this.source.clock.nowMs(), open);
+  }
+
+  private requeue(open: OpenEvent): void {
+    this.dispatcher.requeue(open);
+    this.options.plan();
+  }
+
+  /**
+   * Ends the delivery of a carried event (see {@link suspend}). Unless the event is settled, the duplicate that the new
+   * feed reads takes its place.
+   */
+  private endCarried(open: OpenEvent, isSettled: boolean): void {
+    if (this.carried.end(open, isSettled).isLost) {
+      this.progress.pass({ gaps: [[open.key, open.key]], skipped: 1 });
+      this.commitSkips();
+    }
+    if (this.isSuspended) return;
+    const { duplicate, first } = this.lanes.release(open, isSettled);
+    if (duplicate !== undefined) this.dropDuplicate(duplicate);
+    if (first !== undefined) this.redeliverWhenDue(first);
+  }
+
+  private dropDuplicate(open: OpenEvent): void {
+    open.moveTo('closed');
+    this.lanes.overtaken(this.lanes.ordering.keyOf(open), open.counter);
+    this.progress.pass({ events: [open] });
+    this.readAhead.closed([open]);
+  }
+
+  /**
+   * Drops removed events, and counts them as skipped if `isLoss` is set. Events that consumers hold may still be
+   * settled.
+   */
+  private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
+    const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
+    this.skip(this.backoffs.take(isRemoved).concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
+  }
+
+  private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
+    const events = heads.concat(waiting);
+    // Replays that retention has removed need no progress entry, because the state machine drops them itself.
+    const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
+    this.progress.pass({ events, replayed, skipped: isLoss ? events.length : 0 });
+    for (const open of waiting) open.moveTo('closed');
+    this.readAhead.closed(waiting);
+    this.close(heads);
+    this.commitSkips();
+  }
+
+  private commitSkips(): void {
+    // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.
+    if (this.progress.hasUncommittedPasses && this.source.log.group.state.machine.settings?.maxBytes === undefined)
+      this.progress.flush().catch(() => undefined);
+  }
+
+  /** Schedules a commit of the position. Otherwise, the lag would include non-matching events until the next match. */
+  private schedulePositionCommit(): void {
+    if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.options.signal.aborted) return;
+    const again = (): void => {
+      this.positionTimer = undefined;
+      this.schedulePositionCommit();
+    };
+    this.positionTimer = this.source.clock.after(LIMITS.groupPositionMs, () => {
+      if (!this.progress.isAheadOfLog) again();
+      else void this.progress.flush().then(again, again);
+    });
+  }
+}
