@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConsumerState } from '../../src/stream/consumers/consumer.js';
 import { Lanes } from '../../src/stream/consumers/lanes.js';
-import { Leases } from '../../src/stream/consumers/leases.js';
+import { DeliveryLeases } from '../../src/stream/consumers/leases.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { openEvent } from '../support/fakes/consumer-group.js';
 import { fc } from '../support/fast-check.js';
@@ -15,7 +15,7 @@ test('leases are found by id and expire on time after any sequence of grants, ex
   const member = new ConsumerState(port);
   fc.assert(
     fc.property(STEPS, (steps) => {
-      const leases = new Leases(FIRST_ID);
+      const leases = new DeliveryLeases(FIRST_ID);
       const held: { readonly id: number; readonly open: OpenEvent; readonly untilMs: number }[] = [];
       for (const [untilMs, [step, choice]] of steps.entries()) {
         const [chosen] = step === 'give' ? [] : held.splice(choice % held.length, 1);

@@ -47,23 +47,23 @@ export class Backlog {
 
   /** Returns the counts so far, without waiting. */
   known(group: ConsumerGroup): CountedStats {
-    return this.snapshot(group).figures({});
+    return this.snapshot(group).stats({});
   }
 
   /** Waits up to `waitMs` for the counts. Counting then continues in the background. */
   async count(group: ConsumerGroup, waitMs: number): Promise<CountedStats> {
-    const { sets, figures } = this.snapshot(group);
+    const { sets, stats } = this.snapshot(group);
     const counts: Partial<Record<Part, Count>> = {};
     const counting = (['unsettled', 'replays', 'parked'] as const).map(async (part) => {
       if (sets[part].extent.length > 0) counts[part] = await this.tallies[part].count(sets[part]);
     });
     await withTimeout(waitMs, Promise.all(counting), this.clock);
-    return figures(counts);
+    return stats(counts);
   }
 
   private snapshot(group: ConsumerGroup): {
     readonly sets: Readonly<Record<Part, EventSet>>;
-    readonly figures: (counts: Partial<Record<Part, Count>>) => CountedStats;
+    readonly stats: (counts: Partial<Record<Part, Count>>) => CountedStats;
   } {
     const { firstCounter } = firstOf(this.log.group);
     const { nextCounter, erasureIndex } = this.log.group.state.machine;
@@ -75,7 +75,7 @@ export class Backlog {
       replays: new EventSet(group.replays, end),
       parked: new EventSet(recountsParked ? without(rangeOf(firstCounter, end), group.unparked) : [], end),
     };
-    const figures = (counts: Partial<Record<Part, Count>>): CountedStats => {
+    const stats = (counts: Partial<Record<Part, Count>>): CountedStats => {
       const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
       const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replays'), countOf('parked')];
       const { count, oldestMs } = sumOf([unsettled, replays]);
@@ -90,6 +90,6 @@ export class Backlog {
         backlogCountedThrough: through,
       };
     };
-    return { sets, figures };
+    return { sets, stats };
   }
 }

@@ -84,7 +84,7 @@ export class Consumers {
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
   get hasDeliveries(): boolean {
-    return [...this.running.values()].some(({ runner }) => runner.figures.inFlight > 0);
+    return [...this.running.values()].some(({ runner }) => runner.stats.inFlight > 0);
   }
 
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
@@ -134,7 +134,7 @@ export class Consumers {
 
   private runnerStats(state: ConsumerGroup): RunnerStats {
     const running = this.running.get(state.name);
-    if (running !== undefined) return running.runner.figures;
+    if (running !== undefined) return running.runner.stats;
     return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
   }
 

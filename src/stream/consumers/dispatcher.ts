@@ -4,12 +4,12 @@ import type { Clock, Timer } from '../../raft-group/index.js';
 import type { ConsumerState, Delivery, Lease } from './consumer.js';
 import { DeclinedEvents } from './declined.js';
 import { type Lanes, takeFrom } from './lanes.js';
-import type { Leases } from './leases.js';
+import type { DeliveryLeases } from './leases.js';
 import type { OpenEvent } from './open-event.js';
 
-export interface DispatcherOptions {
+export interface DeliveryDispatcherOptions {
   readonly clock: Clock;
-  readonly leases: Leases;
+  readonly leases: DeliveryLeases;
   /** Schedules another call of `dispatch`. */
   readonly plan: () => void;
 }
@@ -18,11 +18,11 @@ export interface DispatcherOptions {
  * Assigns ready events to consumers. Isolated events (suspected of crashing a consumer) and declined events go first,
  * then other redeliveries, then new events.
  */
-export class Dispatcher {
+export class DeliveryDispatcher {
   readonly members = new Set<ConsumerState>();
   settings: GroupSettings;
   lanes: Lanes;
-  private readonly options: DispatcherOptions;
+  private readonly options: DeliveryDispatcherOptions;
   private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly declined = new DeclinedEvents();
@@ -40,7 +40,7 @@ export class Dispatcher {
    */
   private drainTimer: Timer | 'expired' | undefined;
 
-  constructor(options: DispatcherOptions, settings: GroupSettings, lanes: Lanes) {
+  constructor(options: DeliveryDispatcherOptions, settings: GroupSettings, lanes: Lanes) {
     this.options = options;
     this.lanes = lanes;
     this.settings = settings;

@@ -12,7 +12,7 @@ const SPARE_LANES = 64;
  * each when its predecessor is settled. Depending on the consumer group's order, there is one lane per ordering key or
  * one for the whole stream.
  *
- * The queues are limited by `ReadAhead`, which fills them.
+ * The queues are limited by `GroupReadAhead`, which fills them.
  */
 export class Lanes {
   readonly ordering: Ordering;

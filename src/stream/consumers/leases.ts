@@ -14,7 +14,7 @@ interface Page {
 }
 
 /** The events that consumers hold, by delivery id. */
-export class Leases {
+export class DeliveryLeases {
   size = 0;
   /** No lease ends before this time. */
   firstEndMs = Number.POSITIVE_INFINITY;

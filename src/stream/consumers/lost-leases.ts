@@ -1,5 +1,5 @@
 import type { ConsumerState, Lease } from './consumer.js';
-import { type Leases, leaseOf } from './leases.js';
+import { type DeliveryLeases, leaseOf } from './leases.js';
 import type { OpenEvent } from './open-event.js';
 
 export type LossCause = 'timeout' | 'disconnect';
@@ -13,7 +13,7 @@ const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
  * Ends leases that were never settled, and decides which events are to blame. Any event that a consumer holds can crash
  * or block it, so a failure counts only if there is no other suspect. Returns the events charged with a failure.
  */
-export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
+export function endLostLeases(leases: DeliveryLeases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
   const held = new Map<Lease | ConsumerState, number>();
   for (const open of leases.all()) {
     if (open.state === 'settling') continue;

@@ -3,7 +3,7 @@ import { type ConsumerGroup, mergeRanges, without } from '../../machine/stream/i
 import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { DeferredKeys } from './deferred-keys.js';
-import type { Dispatcher } from './dispatcher.js';
+import type { DeliveryDispatcher } from './dispatcher.js';
 import { GroupFeed } from './feed.js';
 import type { Demand, GroupShare } from './group-memory.js';
 import type { Lanes } from './lanes.js';
@@ -13,7 +13,7 @@ import type { ProgressCommitter } from './progress-committer.js';
 import { Replays } from './replays.js';
 import type { SkipCount } from './skip-count.js';
 
-export interface ReadAheadOptions {
+export interface GroupReadAheadOptions {
   /** The consumer group's state when reading started. */
   readonly group: ConsumerGroup;
   readonly log: ScannedLog;
@@ -23,7 +23,7 @@ export interface ReadAheadOptions {
   readonly skips: SkipCount;
   readonly lanes: Lanes;
   readonly progress: ProgressCommitter;
-  readonly dispatcher: Pick<Dispatcher, 'members' | 'readyCount' | 'isStarved'>;
+  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'isStarved'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
   readonly carriedThrough: number;
   readonly signal: AbortSignal;
@@ -38,8 +38,8 @@ const FEW_EVENTS = 16;
 const RELOADS_AT_ONCE = 64;
 
 /** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
-export class ReadAhead {
-  private readonly options: ReadAheadOptions;
+export class GroupReadAhead {
+  private readonly options: GroupReadAheadOptions;
   private readonly feed: GroupFeed;
   private readonly replays: Replays;
   private readonly deferred: DeferredKeys;
@@ -53,7 +53,7 @@ export class ReadAhead {
   /** The callers of {@link fill} that are waiting. */
   private readonly filling: (() => void)[] = [];
 
-  constructor(options: ReadAheadOptions) {
+  constructor(options: GroupReadAheadOptions) {
     const { log, group, lanes } = options;
     this.options = options;
     this.feed = new GroupFeed(log, group);

@@ -4,10 +4,10 @@ import type { EventId } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
-import { Dispatcher } from './dispatcher.js';
+import { DeliveryDispatcher } from './dispatcher.js';
 import { byUrgency, type Job, jobOf, selecting } from './jobs.js';
 import { Lanes } from './lanes.js';
-import { Leases } from './leases.js';
+import { DeliveryLeases } from './leases.js';
 import type { OpenEvent } from './open-event.js';
 import { type AppendProgress, ProgressCommitter } from './progress-committer.js';
 import { Settlements } from './settlements.js';
@@ -35,8 +35,8 @@ export interface RunnerStats {
 export class Runner {
   private readonly options: RunnerOptions;
   private readonly progress: ProgressCommitter;
-  private readonly leases: Leases;
-  private readonly dispatcher: Dispatcher;
+  private readonly leases: DeliveryLeases;
+  private readonly dispatcher: DeliveryDispatcher;
   private readonly workingSet: WorkingSet;
   private readonly settlements: Settlements;
   private joins = 0;
@@ -52,9 +52,13 @@ export class Runner {
     this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
     this.progress = new ProgressCommitter(group, options.term, options.append);
     this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
-    this.leases = new Leases(options.firstDelivery);
+    this.leases = new DeliveryLeases(options.firstDelivery);
     const plan = (): void => this.dispatchTask.schedule();
-    this.dispatcher = new Dispatcher({ clock, leases: this.leases, plan }, group.settings, new Lanes(group.settings));
+    this.dispatcher = new DeliveryDispatcher(
+      { clock, leases: this.leases, plan },
+      group.settings,
+      new Lanes(group.settings),
+    );
     this.isPaused = group.isPaused === true;
     const { progress, dispatcher, leases } = this;
     const shared = { progress, dispatcher, signal: this.ending.signal, plan };
@@ -74,7 +78,7 @@ export class Runner {
     this.scheduleIdleStop();
   }
 
-  get figures(): RunnerStats {
+  get stats(): RunnerStats {
     const { members: all, declinedCount: declined } = this.dispatcher;
     const members = [...all].map(({ port: { address, name }, inFlight }) => ({
       address,

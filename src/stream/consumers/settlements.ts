@@ -4,8 +4,8 @@ import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import { shortReason } from '../system-copy.js';
 import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from './consumer.js';
-import type { Dispatcher } from './dispatcher.js';
-import { type Leases, leaseOf } from './leases.js';
+import type { DeliveryDispatcher } from './dispatcher.js';
+import { type DeliveryLeases, leaseOf } from './leases.js';
 import { endLostLeases, type LossCause } from './lost-leases.js';
 import type { OpenEvent } from './open-event.js';
 import { parkedCopy } from './parked.js';
@@ -15,7 +15,7 @@ import type { WorkingSet, WorkingSetOptions } from './working-set.js';
 export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' | 'dispatcher' | 'signal' | 'plan'> {
   readonly groupName: string;
   readonly clock: Clock;
-  readonly leases: Leases;
+  readonly leases: DeliveryLeases;
   readonly workingSet: WorkingSet;
 }
 
@@ -26,8 +26,8 @@ const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
 export class Settlements {
   private readonly options: SettlementsOptions;
   private readonly progress: ProgressCommitter;
-  private readonly leases: Leases;
-  private readonly dispatcher: Dispatcher;
+  private readonly leases: DeliveryLeases;
+  private readonly dispatcher: DeliveryDispatcher;
   private readonly workingSet: WorkingSet;
   private readonly parking = new Set<OpenEvent>();
   private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;

@@ -5,18 +5,21 @@ import { firstOf } from '../stream-group.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
 import { DeliveryHistory } from './delivery-history.js';
-import type { Dispatcher } from './dispatcher.js';
+import type { DeliveryDispatcher } from './dispatcher.js';
 import { Lanes } from './lanes.js';
 import type { OpenEvent } from './open-event.js';
 import type { ProgressCommitter } from './progress-committer.js';
-import { ReadAhead, type ReadAheadOptions } from './read-ahead.js';
+import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
-export type SourceOptions = Pick<ReadAheadOptions, 'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'>;
+export type SourceOptions = Pick<
+  GroupReadAheadOptions,
+  'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'
+>;
 
 export interface WorkingSetOptions {
   readonly source: SourceOptions;
   readonly progress: ProgressCommitter;
-  readonly dispatcher: Dispatcher;
+  readonly dispatcher: DeliveryDispatcher;
   /** Aborted when the runner stops. */
   readonly signal: AbortSignal;
   /** Schedules a dispatch. */
@@ -25,8 +28,8 @@ export interface WorkingSetOptions {
 }
 
 /** One pass over the log, with one filter and order. */
-interface Reading {
-  readonly readAhead: ReadAhead;
+interface ReadPass {
+  readonly readAhead: GroupReadAhead;
   readonly ending: AbortController;
   ended: Promise<void>;
 }
@@ -37,9 +40,9 @@ export class WorkingSet {
   private readonly options: WorkingSetOptions;
   private readonly source: SourceOptions;
   private readonly progress: ProgressCommitter;
-  private readonly dispatcher: Dispatcher;
+  private readonly dispatcher: DeliveryDispatcher;
   private readonly carried = new CarriedEvents();
-  private reading: Reading;
+  private readPass: ReadPass;
   /** The histories of events that were delivered before reading started, by event key. */
   private histories: ReadonlyMap<number, DeliveryHistory> = new Map();
   /**
@@ -55,23 +58,23 @@ export class WorkingSet {
     this.progress = options.progress;
     this.dispatcher = options.dispatcher;
     this.backoffs = new Backoffs(options.source.clock, (open) => this.requeue(open));
-    this.reading = this.newReading(options.source.group);
+    this.readPass = this.newReadPass(options.source.group);
   }
 
   get isSuspended(): boolean {
-    return this.reading.ending.signal.aborted;
+    return this.readPass.ending.signal.aborted;
   }
 
   private get lanes(): Lanes {
     return this.dispatcher.lanes;
   }
 
-  private get readAhead(): ReadAhead {
-    return this.reading.readAhead;
+  private get readAhead(): GroupReadAhead {
+    return this.readPass.readAhead;
   }
 
   start(): void {
-    this.reading.ended = this.readAhead.run().catch(this.options.onReadFailed);
+    this.readPass.ended = this.readAhead.run().catch(this.options.onReadFailed);
   }
 
   /** Call when the log or the consumers may have changed. */
@@ -81,15 +84,15 @@ export class WorkingSet {
 
   /** Carries the `held` events and drops all others. Resolves when all progress so far is committed. */
   async suspend(held: readonly OpenEvent[]): Promise<void> {
-    const { reading, dispatcher, carried, source } = this;
-    this.endReading();
-    carried.carry(held, reading.readAhead.firstCounter);
+    const { readPass, dispatcher, carried, source } = this;
+    this.endReadPass();
+    carried.carry(held, readPass.readAhead.firstCounter);
     const dropped = [...this.backoffs.take(() => true), ...dispatcher.takeReady(() => true)];
     for (const open of dropped) open.moveTo('closed');
     this.histories = new Map(
       [...dropped, ...carried.all()].flatMap(({ key, history }) => (history === undefined ? [] : [[key, history]])),
     );
-    await reading.ended;
+    await readPass.ended;
     await this.progress.drain();
     source.memory.changed(-source.memory.bytes);
   }
@@ -99,13 +102,13 @@ export class WorkingSet {
     this.dispatcher.lanes = new Lanes(group.settings);
     for (const open of this.carried.all()) this.lanes.hold(open);
     this.progress.rewind(group.position);
-    this.reading = this.newReading(group);
+    this.readPass = this.newReadPass(group);
     this.start();
   }
 
   /** Resolves when the events with earlier failures are in memory, as far as there is room. */
   async loadFailed(): Promise<void> {
-    await Promise.race([this.readAhead.fill(), this.reading.ended]);
+    await Promise.race([this.readAhead.fill(), this.readPass.ended]);
   }
 
   /** Drops erased events. Those that are `held` are only marked, and are dropped when their deliveries end. */
@@ -154,15 +157,15 @@ export class WorkingSet {
     this.positionTimer?.cancel();
     this.backoffs.stop();
     this.source.memory.close();
-    this.endReading();
+    this.endReadPass();
   }
 
-  private newReading(group: ConsumerGroup): Reading {
+  private newReadPass(group: ConsumerGroup): ReadPass {
     const { lanes, progress, dispatcher, source } = this;
     const stored = group.failed.map((failure) => [failure[0], DeliveryHistory.from(failure, source.clock)] as const);
     this.histories = new Map([...stored, ...this.histories]);
     const ending = new AbortController();
-    const readAhead = new ReadAhead({
+    const readAhead = new GroupReadAhead({
       ...source,
       ...{ group, lanes, progress, dispatcher, signal: ending.signal },
       carriedThrough: this.carried.lastKey,
@@ -172,8 +175,8 @@ export class WorkingSet {
     return { readAhead, ending, ended: Promise.resolve() };
   }
 
-  private endReading(): void {
-    this.reading.ending.abort();
+  private endReadPass(): void {
+    this.readPass.ending.abort();
     this.readAhead.wake();
   }
 
