@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/delivery-state.js';
+import { OpenEvent } from '../../../src/stream/consumers/open-event.js';
+import { scaled } from '../../support/scale.js';
+import { randomDeliveries } from './random-deliveries.js';
+import type { TestGroup } from './test-group.js';
+
+function checkHolders({ stream }: TestGroup): void {
+  const runner = stream.consumers['running'].get('a')?.runner;
+  if (runner === undefined) return;
+  const { lanes } = runner['dispatcher'];
+  const seen = new Set<OpenEvent>();
+  const check = (open: OpenEvent, ...states: DeliveryState[]): false => {
+    assert.ok(states.includes(open.state), `event ${open.counter} is ${open.state} instead of ${states}`);
+    assert.equal(open.lease !== undefined, states.includes('leased'));
+    assert.ok(!seen.has(open), `event ${open.counter} has two holders`);
+    seen.add(open);
+    return false;
+  };
+  for (const open of runner['leases'].all()) check(open, 'leased', 'settling');
+  for (const open of runner['workingSet'].backoffs.all()) check(open, 'backoff');
+  for (const open of runner['settlements']['parking']) check(open, 'parking');
+  runner['dispatcher'].takeReady((open) => check(open, 'queued'));
+  if (runner.isSuspended) return;
+  for (const { first, holds } of lanes.all()) {
+    for (let open = holds > 0 ? first : first?.behind; open !== undefined; open = open.behind) check(open, 'waiting');
+    assert.ok(first === undefined || seen.has(first), `event ${first?.counter} has no holder`);
+  }
+}
+
+test('random deliveries take exactly the allowed transitions, and each state matches its holder', async (context) => {
+  const taken = new Set<string>();
+  const { moveTo } = OpenEvent.prototype;
+  context.after(() => {
+    OpenEvent.prototype.moveTo = moveTo;
+  });
+  // Recording also reveals a failed assertion that a caller has caught.
+  OpenEvent.prototype.moveTo = function (this: OpenEvent, state) {
+    taken.add(`${this.state} to ${state}`);
+    moveTo.call(this, state);
+  };
+  for (let seed = 1; seed <= scaled(20, 400); seed++)
+    await context.test(`seed ${seed}`, async () => {
+      const group = await randomDeliveries(seed, checkHolders);
+      const { backlog, inFlight } = await group.figures();
+      assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
+    });
+  const allowed = Object.entries(TRANSITIONS).flatMap(([from, next]) => next.map((to) => `${from} to ${to}`));
+  assert.deepEqual([...taken].sort(), allowed.sort());
+});
