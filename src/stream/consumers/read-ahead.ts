@@ -1,6 +1,7 @@
-import { FlotillaError, LIMITS, VERSION_4 } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, mergeRanges, without } from '../../machine/stream/index.js';
-import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
+import { type ActiveVersion, FEATURES } from '../../operations/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { DeferredKeys } from './deferred-keys.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
@@ -201,7 +202,7 @@ export class GroupReadAhead {
   /** Defers ordering keys if consumers have been idle for a while. Returns whether that freed memory. */
   private makeRoom(): boolean {
     const { group, dispatcher, activeVersion, clock, memory, progress } = this.options;
-    if (group.settings.order !== 'namespace' || activeVersion.current < VERSION_4) return false;
+    if (group.settings.order !== 'namespace' || !activeVersion.has(FEATURES.deferredKeys)) return false;
     // Until the feed has caught up, it is unknown whether a key has settled events after its waiting events.
     if (!dispatcher.isStarved || this.isCatchingUp) return false;
     this.starving ??= clock.after(LIMITS.groupDeferMs, () => {
