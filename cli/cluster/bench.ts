@@ -70,9 +70,9 @@ function planOf(settings: Settings, { defaults, fills }: Workload): Plan {
   const fitting = (events: number, bytes: number): number => Math.max(1, Math.min(events, Math.floor(bytes / size)));
   const batch = settings.integer('batch', 1, 100_000) ?? fitting(defaults.batch, 4 * MIB);
   const inFlight = settings.integer('in-flight', 1, 100_000) ?? defaults.inFlight;
-  const most = fitting(IN_FLIGHT_EVENTS_MAX, IN_FLIGHT_BYTES_MAX);
-  if (batch * inFlight > most)
-    settings.fail(`--batch times --in-flight is ${batch * inFlight} events; the limit at this --size is ${most}`);
+  const max = fitting(IN_FLIGHT_EVENTS_MAX, IN_FLIGHT_BYTES_MAX);
+  if (batch * inFlight > max)
+    settings.fail(`--batch times --in-flight is ${batch * inFlight} events; the limit at this --size is ${max}`);
   return {
     durationMs: settings.parsed('duration', durationOf) ?? 10_000,
     size,

@@ -212,11 +212,11 @@ export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string 
   const rows = nodes.map((node) => {
     const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;
     const stored = sizeText(node.storedBytes);
-    const figures = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams, stored].map((figure) =>
-      node.reachable ? String(figure) : '-',
+    const stats = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams, stored].map((value) =>
+      node.reachable ? String(value) : '-',
     );
     const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';
-    return [String(node.actorId), node.address, node.role ?? '-', ...figures, node.reachable ? 'yes' : 'no', state];
+    return [String(node.actorId), node.address, node.role ?? '-', ...stats, node.reachable ? 'yes' : 'no', state];
   });
   const [header = '', ...lines] = alignedLines([HEADER, ...rows]).map(oneLine);
   const styled = lines.map((line, position) => (colours ? colour(nodes[position], line) : line));

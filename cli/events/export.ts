@@ -25,11 +25,11 @@ export function exportCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     settings.flag('json');
-    const asked = await jobOf(settings, { tail: false, json: true, verbose: false });
+    const requested = await jobOf(settings, { tail: false, json: true, verbose: false });
     const hasSystem = settings.flag('system');
-    if (hasSystem && asked.channel !== undefined)
+    if (hasSystem && requested.channel !== undefined)
       settings.reject('system', 'cannot be combined with --channel, which has its own filter');
-    const job = hasSystem ? { ...asked, glob: [asked.glob ?? DEFAULT_GLOB, SYSTEM_GLOBS].flat() } : asked;
+    const job = hasSystem ? { ...requested, glob: [requested.glob ?? DEFAULT_GLOB, SYSTEM_GLOBS].flat() } : requested;
     const file = pathOf(settings, 'output');
     process.exitCode = await withReader(settings, async (client) => {
       const omission = await omissionOf(client, job);

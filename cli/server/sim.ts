@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Figures, Outcome, RunOptions } from '../../src/sim/index.js';
+import type { Outcome, RunOptions, SimulationStats } from '../../src/sim/index.js';
 import { environmentCommand, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { endWithNpm } from './stop-requests.js';
@@ -49,8 +49,8 @@ export async function simulate(
   { first, last, steps, json, output }: SimulateOptions,
   run: (options: RunOptions) => Promise<Outcome>,
 ): Promise<number> {
-  const { addFigures, noFigures, SimulationFailure } = await import('../../src/sim/index.js');
-  const total = noFigures();
+  const { addStats, emptyStats, SimulationFailure } = await import('../../src/sim/index.js');
+  const total = emptyStats();
   const beginMs = performance.now();
   let loggedMs = beginMs;
   let ranSeeds = 0;
@@ -62,11 +62,11 @@ export async function simulate(
   };
   for (let seed = first; seed <= last && !output.closed; seed++) {
     try {
-      const { figures, traceHash, steps: ran } = await run({ seed, steps });
-      addFigures(total, figures);
+      const { stats, traceHash, steps: ran } = await run({ seed, steps });
+      addStats(total, stats);
       ranSteps += ran;
       // The JSON keys here and below are a stable interface.
-      if (json) await print(output, `${JSON.stringify({ seed, steps: ran, traceHash, figures })}\n`);
+      if (json) await print(output, `${JSON.stringify({ seed, steps: ran, traceHash, figures: stats })}\n`);
     } catch (error) {
       if (!(error instanceof SimulationFailure)) throw error;
       failures++;
@@ -118,10 +118,10 @@ const LABELS: Readonly<Record<string, string>> = {
   clocksSet: 'clock jumps',
   logTimesSetBack: 'log time resets',
   agedOut: 'age-based deletions',
-} satisfies Partial<Record<keyof Figures, string>>;
+} satisfies Partial<Record<keyof SimulationStats, string>>;
 
-function tableOf(figures: Figures): string {
-  return Object.entries(figures)
+function tableOf(stats: SimulationStats): string {
+  return Object.entries(stats)
     .map(([name, value]) => {
       const label = LABELS[name] ?? name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
       return `  ${label.padEnd(20)} ${value}\n`;

@@ -3,7 +3,7 @@ import { systemLoop } from './event-loop.js';
 import { IterationBudget } from './iteration-budget.js';
 
 /** The time budget for call starts, messages and call ends in one event loop iteration. */
-const TURN_MS = 5;
+const ITERATION_BUDGET_MS = 5;
 
 /**
  * Spreads call starts, messages and call ends over event loop iterations, so that they cannot starve consensus or other
@@ -13,7 +13,7 @@ const TURN_MS = 5;
 export class CallScheduler {
   /** Queued steps per connection, in round-robin order. */
   private readonly waiting = new Map<object, BoundedQueue<() => void>>();
-  private readonly budget = new IterationBudget(TURN_MS, systemLoop);
+  private readonly budget = new IterationBudget(ITERATION_BUDGET_MS, systemLoop);
 
   /** Runs `step` immediately if there is time and nothing is queued. Otherwise queues it. */
   run(connection: object, step: () => void): void {

@@ -13,7 +13,7 @@ export interface TimeSlices {
 }
 
 /** The time that all readers together may use per event loop iteration. */
-const TURN_MS = 10;
+const ITERATION_BUDGET_MS = 10;
 /** The time that one reader may use while others are waiting. */
 const SLICE_MS = 2;
 
@@ -31,7 +31,7 @@ export class TimeSlicer implements TimeSlices {
 
   constructor(clock: Pick<EventLoop, 'nowMs' | 'soon'> = systemLoop) {
     this.clock = clock;
-    this.budget = new IterationBudget(TURN_MS, clock);
+    this.budget = new IterationBudget(ITERATION_BUDGET_MS, clock);
   }
 
   get isDue(): boolean {
@@ -65,17 +65,17 @@ export class TimeSlicer implements TimeSlices {
 }
 
 /** Runs `work` to completion: synchronously if it fits into the current time slice, otherwise across several. */
-export function runSliced<Result>(turns: TimeSlices, work: Work<Result>): Result | Promise<Result> {
+export function runSliced<Result>(slices: TimeSlices, work: Work<Result>): Result | Promise<Result> {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;
-    if (turns.isDue) return continueSliced(turns, work);
+    if (slices.isDue) return continueSliced(slices, work);
   }
 }
 
-async function continueSliced<Result>(turns: TimeSlices, work: Work<Result>): Promise<Result> {
+async function continueSliced<Result>(slices: TimeSlices, work: Work<Result>): Promise<Result> {
   for (;;) {
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
     const step = work.next();
     if (step.done === true) return step.value;
   }

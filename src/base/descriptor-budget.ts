@@ -66,7 +66,7 @@ const DATABASES_MAX = 4096;
 
 export function descriptorBudget(limit: number): DescriptorBudget {
   const available = Math.max(limit, DESCRIPTOR_LIMIT_MIN) - RESERVED_DESCRIPTORS;
-  const share = (percent: number, most: number): number => Math.min(most, Math.floor((available * percent) / 100));
+  const share = (percent: number, max: number): number => Math.min(max, Math.floor((available * percent) / 100));
   return {
     limit,
     databases: share(26 / DESCRIPTORS_PER_DATABASE, DATABASES_MAX),

@@ -168,16 +168,16 @@ export class Access {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
     const request = { name, permissions: permissionsOf(permissions, 'account'), rateLimits };
-    const asking = { signal: options.signal };
-    const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, asking);
+    const callOptions = { signal: options.signal };
+    const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, callOptions);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
   /** Lists API keys in creation order, or a page of them by name. */
   async keys(options: PageOptions = {}): Promise<AccountInfo[]> {
-    return await listPage(options, async (page, asking) => {
-      const { apiKeys } = await callWithRetry(this.context, ACCESS, 'listApiKeys', page, asking);
+    return await listPage(options, async (page, callOptions) => {
+      const { apiKeys } = await callWithRetry(this.context, ACCESS, 'listApiKeys', page, callOptions);
       return apiKeys.map(infoOf);
     });
   }
@@ -226,16 +226,16 @@ export class Access {
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
     const request = { name, password, permissions: permissionsOf(permissions, 'account'), rateLimits };
-    const asking = { signal: options.signal };
-    const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, asking);
+    const callOptions = { signal: options.signal };
+    const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, callOptions);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
     return infoOf(user);
   }
 
   /** Lists users in creation order, or a page of them by name. */
   async users(options: PageOptions = {}): Promise<AccountInfo[]> {
-    return await listPage(options, async (page, asking) => {
-      const { users } = await callWithRetry(this.context, ACCESS, 'listUsers', page, asking);
+    return await listPage(options, async (page, callOptions) => {
+      const { users } = await callWithRetry(this.context, ACCESS, 'listUsers', page, callOptions);
       return users.map(infoOf);
     });
   }

@@ -163,8 +163,8 @@ export async function setStream(
 }
 
 export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {
-  return listPage(options, async (page, asking) => {
-    const { streams } = await callWithRetry(context, STREAM, 'listStreams', page, asking);
+  return listPage(options, async (page, callOptions) => {
+    const { streams } = await callWithRetry(context, STREAM, 'listStreams', page, callOptions);
     return streams;
   });
 }

@@ -54,8 +54,8 @@ export abstract class Administration {
 
   /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
-    const asking = { signal: signalOf(options) };
-    const { nodes } = await callWithRetry(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
+    const callOptions = { signal: signalOf(options) };
+    const { nodes } = await callWithRetry(this.context, CLUSTER, 'getStatus', { localOnly: false }, callOptions);
     for (const { address } of nodes) this.context.hosts.learn(address);
     return nodes.map(nodeStatusFrom);
   }

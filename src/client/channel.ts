@@ -50,8 +50,8 @@ export class Channel {
 
   /** Returns the channel's filter, or rejects with NOT_FOUND. */
   async info(options: CallOptions = {}): Promise<ChannelInfo> {
-    const asking = { signal: signalOf(options) };
-    return infoOf(await callWithRetry(this.context, CHANNEL, 'getChannel', this.named(), asking));
+    const callOptions = { signal: signalOf(options) };
+    return infoOf(await callWithRetry(this.context, CHANNEL, 'getChannel', this.named(), callOptions));
   }
 
   /** Deletes the channel, or rejects with NOT_FOUND. Its open reads fail with NOT_FOUND. */
@@ -65,13 +65,13 @@ export class Channel {
 }
 
 export function channelsOf(context: ClientContext, options: PageOptions): Promise<ChannelInfo[]> {
-  return listPage(options, async (page, asking) => {
+  return listPage(options, async (page, callOptions) => {
     const { channels } = await callWithRetry(
       context,
       CHANNEL,
       'listChannels',
       { stream: context.stream, ...page },
-      asking,
+      callOptions,
     );
     return channels.map((channel) => infoOf({ channel }));
   });

@@ -267,9 +267,9 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   /** Lists the stream's consumer groups by name. */
   async groups(options: PageOptions = {}): Promise<GroupInfo[]> {
-    return await listPage(options, async (page, asking) => {
+    return await listPage(options, async (page, callOptions) => {
       const request = { stream: this.context.stream, ...page };
-      const { groups } = await callWithRetry(this.context, GROUP, 'listGroups', request, asking);
+      const { groups } = await callWithRetry(this.context, GROUP, 'listGroups', request, callOptions);
       return groups.map((group) => infoOf({ group }));
     });
   }

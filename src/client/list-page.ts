@@ -24,7 +24,7 @@ const checkPage = optionsCheck<PageOptions>({ limit: 'any', after: 'string', sig
 
 export async function listPage<Item extends { readonly name: string }>(
   options: PageOptions,
-  ask: (page: { readonly limit: number; readonly after: string }, asking: RetryCallOptions) => Promise<Item[]>,
+  ask: (page: { readonly limit: number; readonly after: string }, callOptions: RetryCallOptions) => Promise<Item[]>,
 ): Promise<Item[]> {
   const signal = signalOf(options, checkPage);
   const { limit = 0, after = '' } = options;

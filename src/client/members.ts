@@ -102,8 +102,14 @@ export async function transferLeadership(
   options: CallOptions,
 ): Promise<number | undefined> {
   checkActor(actor, 'actor', 0);
-  const asked = { signal: signalOf(options) };
-  const { leaderActorId } = await callWithRetry(context, CLUSTER, 'transferLeadership', { actorId: actor }, asked);
+  const callOptions = { signal: signalOf(options) };
+  const { leaderActorId } = await callWithRetry(
+    context,
+    CLUSTER,
+    'transferLeadership',
+    { actorId: actor },
+    callOptions,
+  );
   return leaderActorId === 0 ? undefined : leaderActorId;
 }
 
@@ -124,8 +130,8 @@ export async function balanceStreams(
 ): Promise<StreamMove[]> {
   checkBalance(options);
   const { dryRun = false } = options;
-  const asked = { isRead: dryRun, signal: options.signal };
-  const { moves } = await callWithRetry(context, CLUSTER, 'balanceStreams', { dryRun }, asked);
+  const callOptions = { isRead: dryRun, signal: options.signal };
+  const { moves } = await callWithRetry(context, CLUSTER, 'balanceStreams', { dryRun }, callOptions);
   return moves.map((move) => ({
     stream: move.stream,
     from: move.fromActorIds,

@@ -32,13 +32,13 @@ export async function* scheduledEvents(
   context: ClientContext,
   options: ScheduledOptions,
 ): AsyncGenerator<Event, void, undefined> {
-  const asking = { signal: signalOf(options, checkScheduledOptions) };
+  const callOptions = { signal: signalOf(options, checkScheduledOptions) };
   const { globs } = filterOf({ glob: options.glob });
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';
   do {
     const request = { stream: context.stream, globs, limit: Math.min(left, LIMITS.scheduleKeys), after };
-    const { events, next } = await callWithRetry(context, SCHEDULE, 'listScheduled', request, asking);
+    const { events, next } = await callWithRetry(context, SCHEDULE, 'listScheduled', request, callOptions);
     for (const event of events) yield plainEvent(eventFromProto(event));
     left -= events.length;
     after = next;
@@ -50,8 +50,8 @@ export async function scheduledState(
   id: string,
   options: CallOptions,
 ): Promise<ScheduledState> {
-  const asking = { signal: signalOf(options) };
-  const { state } = await callWithRetry(context, SCHEDULE, 'getScheduled', requestFor(context, id), asking);
+  const callOptions = { signal: signalOf(options) };
+  const { state } = await callWithRetry(context, SCHEDULE, 'getScheduled', requestFor(context, id), callOptions);
   return present(STATES[state - 1], 'the node reports a known state');
 }
 

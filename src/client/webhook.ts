@@ -145,23 +145,23 @@ export class Webhook {
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
-    const asking = { signal: signalOf(call), checkedAs: featuresOf(settings) };
-    const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, asking);
+    const callOptions = { signal: signalOf(call), checkedAs: featuresOf(settings) };
+    const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, callOptions);
     return { ...infoOf(answer), secret: answer.secret };
   }
 
   /** Returns the webhook's settings and progress. */
   async info(options: CallOptions = {}): Promise<WebhookInfo> {
-    const asking = { signal: signalOf(options) };
-    return infoOf(await callWithRetry(this.context, WEBHOOK, 'getWebhook', this.named(), asking));
+    const callOptions = { signal: signalOf(options) };
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'getWebhook', this.named(), callOptions));
   }
 
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(changes) };
-    const asking = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
-    return infoOf(await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, asking));
+    const callOptions = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions));
   }
 
   /** Pauses delivery. Requests in flight are completed. */
@@ -194,17 +194,17 @@ export class Webhook {
 
   /** Sends one test event without storing or retrying it, even if the webhook is paused. */
   async test(options: CallOptions = {}): Promise<WebhookAttempt> {
-    const asking = { signal: signalOf(options) };
-    const { attempt } = await callWithRetry(this.context, WEBHOOK, 'testWebhook', this.named(), asking);
+    const callOptions = { signal: signalOf(options) };
+    const { attempt } = await callWithRetry(this.context, WEBHOOK, 'testWebhook', this.named(), callOptions);
     if (attempt === undefined) throw incomplete();
     return attemptFrom(attempt);
   }
 
   /** Lists the last `limit` attempts (up to 1,000), newest first. */
   async attempts(options: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
-    const asking = { signal: signalOf(options, checkAttemptsOptions) };
+    const callOptions = { signal: signalOf(options, checkAttemptsOptions) };
     const request = { ...this.named(), limit: countOf(Number(options.limit ?? 0), 'limit') };
-    const { attempts } = await callWithRetry(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
+    const { attempts } = await callWithRetry(this.context, WEBHOOK, 'listWebhookAttempts', request, callOptions);
     return attempts.map(attemptFrom);
   }
 
@@ -214,13 +214,13 @@ export class Webhook {
 }
 
 export function webhooksOf(context: ClientContext, options: PageOptions): Promise<WebhookInfo[]> {
-  return listPage(options, async (page, asking) => {
+  return listPage(options, async (page, callOptions) => {
     const { webhooks } = await callWithRetry(
       context,
       WEBHOOK,
       'listWebhooks',
       { stream: context.stream, ...page },
-      asking,
+      callOptions,
     );
     return webhooks.map((webhook) => infoOf({ webhook }));
   });

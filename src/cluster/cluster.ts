@@ -68,7 +68,7 @@ export class Cluster {
     this.clock = clock;
     this.seen = this.state;
     this.names = namesIn(this.state);
-    group.listen({ turned: () => this.notice() });
+    group.listen({ turned: () => this.onTurn() });
   }
 
   /**
@@ -260,7 +260,7 @@ export class Cluster {
     }
   }
 
-  private notice(): void {
+  private onTurn(): void {
     const { state } = this;
     if (state === this.seen) return;
     this.seen = state;

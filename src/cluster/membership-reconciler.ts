@@ -23,7 +23,7 @@ export interface MembershipReconcilerOptions {
   /** Whether the link to this exact instance is open. */
   readonly isLinked: (node: NodeInstance) => boolean;
   /** Shared by all Raft groups of this node. */
-  readonly copying: CopyLimiter;
+  readonly copyLimiter: CopyLimiter;
   /** Absent for group 0 and the stream `default`, which a node needs in order to become ready. */
   readonly changeLimiter?: ChangeLimiter | undefined;
   /**
@@ -74,13 +74,13 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { group, cluster, copying, changeLimiter, clock } = this.options;
+    const { group, cluster, copyLimiter, changeLimiter, clock } = this.options;
     if (group.members.ids.replaced.length > 0) return await this.removeReplaced();
     for (const actor of group.members.ids.takeUnlisted()) await this.readmitLeaving(actor);
     if (this.changes.length === 0) return 'nothing';
     if (await this.tryTransferLeadership()) return 'later';
     if (changeLimiter?.isFull) return 'later';
-    if (this.targets.length > 0 && !copying.admits(this)) return 'later';
+    if (this.targets.length > 0 && !copyLimiter.admits(this)) return 'later';
     // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
     // a timeout, because group 0 may stop replicating to this node after it has responded.
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';

@@ -31,7 +31,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
   private readonly options: QuarantineMonitorOptions;
   /** Raft groups with a confirmed majority. They are not checked again, because each check wakes them. */
   private readonly confirmed = new Set<GroupId>();
-  private readonly asking = new Semaphore(LIMITS.quarantineConcurrentChecks);
+  private readonly semaphore = new Semaphore(LIMITS.quarantineConcurrentChecks);
 
   constructor(options: QuarantineMonitorOptions) {
     super(options);
@@ -59,7 +59,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
     await this.confirm(CLUSTER_GROUP, () => cluster.group.confirmReadIndex().then(() => true));
     const streams = new Set(folders.flatMap((folder) => this.unconfirmedIn(folder) ?? []));
     await Promise.all(
-      [...streams].map((entry) => this.asking.run(() => this.confirm(entry.group, () => hasMajority(entry)))),
+      [...streams].map((entry) => this.semaphore.run(() => this.confirm(entry.group, () => hasMajority(entry)))),
     );
     if (!this.ended.aborted) this.report(folders);
     return 'later';

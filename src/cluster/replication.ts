@@ -47,8 +47,8 @@ export function missingGroups(stored: readonly GroupId[]): GroupId[] {
 
 /** The replica of group 0 was quarantined while the node ran. All components use it, so the node must reopen. */
 export class ClusterReplicaLost extends FlotillaError {
-  constructor(damage: FlotillaError) {
-    super('DATA_LOSS', damage.message, { cause: damage });
+  constructor(corruption: FlotillaError) {
+    super('DATA_LOSS', corruption.message, { cause: corruption });
   }
 }
 
@@ -85,7 +85,7 @@ export interface ReconcilingOptions {
  */
 interface Reconcilers {
   readonly cluster: ClusterReconciler;
-  readonly away: UnreachableMemberReconciler;
+  readonly unreachable: UnreachableMemberReconciler;
   readonly replicas: ReplicaReconciler;
   readonly leaders: LeaderReconciler;
   readonly rejoin: RejoinReconciler;
@@ -126,9 +126,9 @@ export class Replication {
         this.reconcilers?.memberships.get(group)?.stop();
         this.groups.group(group)?.stop();
       },
-      gone: (group, damage) => {
+      gone: (group, corruption) => {
         this.groups.group(group)?.stop();
-        if (group === CLUSTER_GROUP) onFatal(new ClusterReplicaLost(damage));
+        if (group === CLUSTER_GROUP) onFatal(new ClusterReplicaLost(corruption));
         this.reconcilers?.replicas.check();
         this.reconcilers?.rejoin.check();
       },
@@ -154,7 +154,7 @@ export class Replication {
     }
     cluster.onChange(() => {
       this.peerCalled();
-      reconcilers.away.check();
+      reconcilers.unreachable.check();
       reconcilers.replicas.check();
       reconcilers.leaders.check();
       for (const membership of reconcilers.memberships.values()) membership.check();
@@ -198,9 +198,9 @@ export class Replication {
       only === undefined
         ? this.streamsNaming(node).filter(({ restoredBy }) => restoredBy === undefined)
         : cluster.state.streams.filter(({ group }) => group === only);
-    const asked = concerned.filter((entry) => isHeldBy(entry, self.actor));
-    const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
-    const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
+    const held = concerned.filter((entry) => isHeldBy(entry, self.actor));
+    const groups = held.flatMap((entry) => streams.get(entry.group)?.group ?? []);
+    const isHere = groups.length === held.length && (only === undefined || groups.length === 1);
     return isHere && (await isRemovalCommitted(groups, node, clock));
   }
 
@@ -270,15 +270,15 @@ export class Replication {
   private async isRemovedFromRemoteStreams(node: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;
-    const asked = new Set<ActorId>();
+    const queried = new Set<ActorId>();
     for (const entry of this.streamsNaming(node)) {
       const holders = members.filter(({ actor, isLeaving }) => isLeaving !== true && isHeldBy(entry, actor));
-      if (holders.some(({ actor }) => actor === self.actor || asked.has(actor))) continue;
+      if (holders.some(({ actor }) => actor === self.actor || queried.has(actor))) continue;
       const holder = holders.find((member) => links.isLinkedWith(member));
       if (holder === undefined) return false;
       if (!(await isTrueInTime(clock, async () => (await links.confirmsRemoval?.(holder.actor, node)) === true)))
         return false;
-      asked.add(holder.actor);
+      queried.add(holder.actor);
     }
     return true;
   }
@@ -290,8 +290,8 @@ export class Replication {
 
   private get allReconcilers(): readonly ReconcilingLoop[] {
     if (this.reconcilers === undefined) return [];
-    const { cluster, away, replicas, leaders, rejoin, memberships } = this.reconcilers;
-    return [cluster, away, ...memberships.values(), replicas, leaders, rejoin];
+    const { cluster, unreachable, replicas, leaders, rejoin, memberships } = this.reconcilers;
+    return [cluster, unreachable, ...memberships.values(), replicas, leaders, rejoin];
   }
 
   private reconcilersOf(options: ReconcilingOptions): Reconcilers {
@@ -300,7 +300,7 @@ export class Replication {
     const { self, clock, storage, onFatal } = this.options;
     const isLinked = (node: NodeInstance): boolean => links.isLinkedWith(node);
     const changeLimiter = new ChangeLimiter();
-    const shared = { cluster, clock, logger, copying: new CopyLimiter(), isLinked };
+    const shared = { cluster, clock, logger, copyLimiter: new CopyLimiter(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
     const isRemovalComplete = (node: NodeInstance): Promise<boolean> => this.isRemovedFromStreams(node, options);
     const founded = groups()
@@ -316,7 +316,7 @@ export class Replication {
         pins: () => links.pins?.() ?? {},
         isRemovalComplete,
       }),
-      away: new UnreachableMemberReconciler({ ...shared, replaceAfterMs }),
+      unreachable: new UnreachableMemberReconciler({ ...shared, replaceAfterMs }),
       replicas: new ReplicaReconciler({
         ...shared,
         self,

@@ -30,8 +30,8 @@ export async function requireKnownFormats(nodePath: string): Promise<void> {
     readSlots(nodeDisk, journalMarkerPath(groupsPath)),
     new Tombstones(nodeDisk, groupsPath).load(names),
   ]);
-  const reading = new Semaphore(LIMITS.groupsOpenedAtOnce);
-  await check(groupIdsAmong(names).map((group) => reading.run(() => checkGroup(join(groupsPath, String(group))))));
+  const semaphore = new Semaphore(LIMITS.groupsOpenedAtOnce);
+  await check(groupIdsAmong(names).map((group) => semaphore.run(() => checkGroup(join(groupsPath, String(group))))));
 }
 
 async function checkGroup(path: string): Promise<void> {

@@ -161,8 +161,8 @@ function clusterOf(identity: MemberFolder['identity'], known: KnownMembers, log:
   const { clusterId, actor, instance } = identity;
   const committed = log.memberships.findLastIndex(({ index }) => index <= log.commitIndex);
   const logged = log.memberships.slice(committed).flatMap(({ membership }) => legacyMembersOf(membership));
-  const noted = known.cluster?.clusterId === clusterId ? [known.cluster.self, ...known.cluster.others] : [];
-  const members = new Map([...noted, ...logged].map((member) => [member.actor, member]));
+  const recorded = known.cluster?.clusterId === clusterId ? [known.cluster.self, ...known.cluster.others] : [];
+  const members = new Map([...recorded, ...logged].map((member) => [member.actor, member]));
   const self = { actor, instance, address: members.get(actor)?.address ?? '' };
   members.delete(actor);
   return { clusterId, self, others: [...members.values()] };

@@ -198,7 +198,7 @@ function serviceOf(
     storage,
     fetchNodeStatus: remoteStatusOver(parts.channel),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
-    reading: new ReadResources(threads),
+    readResources: new ReadResources(threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {
       connections: processBudget().forwardedConnections,

@@ -366,8 +366,9 @@ function initialMembers({
   founded,
   directory,
 }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
-  const { cluster: noted } = directory.known;
-  const initial = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
+  const { cluster: recorded } = directory.known;
+  const initial =
+    recorded?.clusterId === founded.clusterId ? { ...recorded, members: [self, ...recorded.others] } : founded;
   return initial.members.length === 0 ? { ...initial, members: [self] } : initial;
 }
 

@@ -193,7 +193,7 @@ function mirrorStreams(
   metrics.leaderlessStreams.set(all.filter(({ group }) => group.leader === undefined).length);
   metrics.indexLagEvents.set(all.reduce((sum, { index }) => sum + index.lagEvents, 0));
   metrics.indexMemoryBytes.set(streams.indexMemoryBytes);
-  metrics.purgePendingSeconds.set(all.reduce((most, { purge }) => Math.max(most, purge.progress.pendingMs), 0) / 1000);
+  metrics.purgePendingSeconds.set(all.reduce((max, { purge }) => Math.max(max, purge.progress.pendingMs), 0) / 1000);
   metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
   for (const each of byStream(metrics)) each.reset();
   for (const [name, stream] of measured) mirrorStream(name, stream, metrics);
@@ -325,22 +325,22 @@ async function mirrorConsumerGroups(
       redelivered: group.redelivered,
       failing: failingCountOf(group),
       end: state.nextCounter - 1,
-      figures: await consumers.count(group, LIMITS.backlogScrapeMs),
+      stats: await consumers.count(group, LIMITS.backlogScrapeMs),
     })),
   );
   const groups = await Promise.all(counting);
   // Resetting after the wait keeps concurrent scrapes from adding to the same counters.
   for (const metric of Object.values(metrics)) metric.reset();
-  for (const { labels, redelivered, failing, end, figures } of groups) {
-    metrics.lag.set(labels, figures.lag);
-    metrics.backlog.set(labels, figures.backlog);
-    metrics.backlogAge.set(labels, figures.backlogAgeMs / 1000);
-    metrics.uncounted.set(labels, Math.max(0, end - figures.backlogCountedThrough));
-    metrics.inFlight.set(labels, figures.inFlight);
+  for (const { labels, redelivered, failing, end, stats } of groups) {
+    metrics.lag.set(labels, stats.lag);
+    metrics.backlog.set(labels, stats.backlog);
+    metrics.backlogAge.set(labels, stats.backlogAgeMs / 1000);
+    metrics.uncounted.set(labels, Math.max(0, end - stats.backlogCountedThrough));
+    metrics.inFlight.set(labels, stats.inFlight);
     metrics.failing.set(labels, failing);
-    metrics.declined.set(labels, figures.declined);
-    metrics.parked.set(labels, figures.parked);
+    metrics.declined.set(labels, stats.declined);
+    metrics.parked.set(labels, stats.parked);
     metrics.redelivered.inc(labels, redelivered);
-    metrics.skipped.inc(labels, figures.skipped);
+    metrics.skipped.inc(labels, stats.skipped);
   }
 }

@@ -78,8 +78,8 @@ export class QuarantinedReplicas {
 
   private isOnlyCopy(entry: CatalogueEntry): boolean {
     const { cluster, groups } = this.replication;
-    const isElsewhere = cluster.state.members.some(({ actor }) => actor !== this.self && isHeldBy(entry, actor));
-    return !isElsewhere && (groups.group(entry.group)?.leader ?? this.self) === this.self;
+    const hasOtherReplica = cluster.state.members.some(({ actor }) => actor !== this.self && isHeldBy(entry, actor));
+    return !hasOtherReplica && (groups.group(entry.group)?.leader ?? this.self) === this.self;
   }
 
   private lossOf({ name }: CatalogueEntry, { path }: Pick<QuarantineNote, 'path'>): string {

@@ -70,7 +70,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
       const log = storage.group(group);
       const { hardState, tail, memberships, replica } = log.recovered;
       if (isOnlyMember(latestOf(memberships), replicaInstance(identity, replica))) {
-        log.noteCommitted(tail.index);
+        log.recordCommitIndex(tail.index);
         continue;
       }
       if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
@@ -88,7 +88,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
       const before = group === CLUSTER_GROUP ? await clusterStateIn(log) : undefined;
       const records = recordsOf(before, tail, replicaInstance(identity, replica), cluster, next.term);
       await storage.persist([{ group, hardState: next, records }]);
-      log.noteCommitted(tailAfterAll(tail, records).index);
+      log.recordCommitIndex(tailAfterAll(tail, records).index);
     }
   } finally {
     await storage.close();

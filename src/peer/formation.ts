@@ -195,7 +195,7 @@ export class Formation {
   }
 
   async introduce(request: proto.IntroduceRequest): Promise<proto.IntroduceResponse> {
-    this.noteCaller(memberFromProto(request.self));
+    this.recordCaller(memberFromProto(request.self));
     const { self, store, peerAddresses, versions } = this.options;
     return {
       self: memberToProto(self),
@@ -257,11 +257,11 @@ export class Formation {
   /** Requests to join a cluster. Returns undefined if the attempt should be retried. */
   private async join({ member, members, warnings }: Step & { kind: 'join' }): Promise<Founded | undefined> {
     const addresses = [member.address, ...this.addressesOf(members)];
-    const asked = new Set<string>();
+    const probed = new Set<string>();
     const reasons = [...warnings];
     for (let address = addresses.shift(); address !== undefined; address = addresses.shift()) {
-      if (asked.has(address)) continue;
-      asked.add(address);
+      if (probed.has(address)) continue;
+      probed.add(address);
       try {
         return await this.joinAt(address);
       } catch (error) {
@@ -302,7 +302,7 @@ export class Formation {
     const { self, store, versions } = this.options;
     const { reported, without } = this;
     const { promised, predecessor } = store.identity;
-    const asked = new Set<string>();
+    const probed = new Set<string>();
     const nodes = new Map<string, Introduction>();
     const silent: UnreachableAddress[] = [];
     let next = [
@@ -311,14 +311,14 @@ export class Formation {
       ...this.addressesOf([...(promised ?? []), ...(predecessor?.members ?? [])]),
     ];
     while (next.length > 0) {
-      const fresh = [...new Set(next)].filter((address) => !asked.has(address));
+      const fresh = [...new Set(next)].filter((address) => !probed.has(address));
       next = [];
-      const capacity = LIMITS.peerAddresses - asked.size;
+      const capacity = LIMITS.peerAddresses - probed.size;
       const reason = `more than ${LIMITS.peerAddresses} peer addresses; shorten the --peer-addr lists`;
       if (fresh.length > capacity) silent.push({ address: '', reason });
-      const asking = fresh.slice(0, capacity);
-      for (const address of asking) asked.add(address);
-      for (const answer of await Promise.all(asking.map((address) => this.ask(address)))) {
+      const toProbe = fresh.slice(0, capacity);
+      for (const address of toProbe) probed.add(address);
+      for (const answer of await Promise.all(toProbe.map((address) => this.ask(address)))) {
         if ('reason' in answer) {
           silent.push(answer);
         } else if (answer.self.instance !== self.instance) {
@@ -327,7 +327,7 @@ export class Formation {
         }
       }
     }
-    this.discovery.keep(asked);
+    this.discovery.keep(probed);
     return { self, versions: versions(), promised, predecessor, reported, nodes: [...nodes.values()], silent, without };
   }
 
@@ -344,7 +344,7 @@ export class Formation {
     return members.filter(({ instance }) => instance !== this.options.self.instance).map(({ address }) => address);
   }
 
-  private noteCaller({ instance, address }: Member): void {
+  private recordCaller({ instance, address }: Member): void {
     if (instance === this.options.self.instance) return;
     const isNew = !this.callers.has(address);
     if (isNew && this.callers.size >= LIMITS.peerAddresses) return;

@@ -16,7 +16,7 @@ import {
 import type { MigratedKeys } from './migrated-keys.js';
 
 /** A gRPC stream that a peer has opened to this node. */
-export class InboundStream {
+export class InboundPeerStream {
   /** The caller's claimed identity, which can be trusted only once the stream is authenticated. */
   readonly caller: Hello;
   readonly handshake: CalleeHandshake;
@@ -107,16 +107,16 @@ interface Newcomer extends Member {
  */
 export class InboundStreams {
   private readonly options: InboundStreamsOptions;
-  private readonly copies: Pick<CopyDetector, 'requireOriginal'>;
-  private readonly streams = new Map<string, InboundStream>();
+  private readonly copyDetector: Pick<CopyDetector, 'requireOriginal'>;
+  private readonly streams = new Map<string, InboundPeerStream>();
   private members = new Map<ActorId, Member>();
   private readonly newcomers = new Map<ActorId, Newcomer>();
   /** The instances of former members. */
   private readonly former: Set<string>;
   private relayedCount = 0;
 
-  constructor(options: InboundStreamsOptions, copies: Pick<CopyDetector, 'requireOriginal'>) {
-    this.copies = copies;
+  constructor(options: InboundStreamsOptions, copyDetector: Pick<CopyDetector, 'requireOriginal'>) {
+    this.copyDetector = copyDetector;
     this.options = options;
     this.former = new Set(options.former);
   }
@@ -150,12 +150,12 @@ export class InboundStreams {
   }
 
   /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED if the hello does not match. */
-  greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
+  greet(call: CallContext, method: string, isOneOfMany = false): InboundPeerStream {
     const hello = readHello(call);
     const { clusterId, self, membership } = this.options;
     checkRecipient(hello, { ...self, clusterId, versions: membership.versions() });
     const kind = isOneOfMany ? `${method}/${++this.relayedCount}` : method;
-    return new InboundStream(
+    return new InboundPeerStream(
       new CalleeHandshake(call, hello, this.options, method, membership.migratedKeys),
       call.peer,
       kind,
@@ -167,14 +167,14 @@ export class InboundStreams {
    * removed, and ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a
    * later rollback of its votes or acknowledgements will be detected.
    */
-  async authenticate(stream: InboundStream, proof: proto.Proof | undefined): Promise<void> {
+  async authenticate(stream: InboundPeerStream, proof: proto.Proof | undefined): Promise<void> {
     const { handshake } = stream;
     const { hello } = handshake;
     const { vouchers } = handshake.requireProof(proof);
     stream.markProved();
     if (this.former.has(hello.instance)) await this.requireRemoval(hello);
     // This precedes the check for a rollback, because a copy must stop instead of resyncing.
-    await this.copies.requireOriginal(hello);
+    await this.copyDetector.requireOriginal(hello);
     this.check(hello, vouchers);
     await this.options.memory.recordBoot(hello.instance, latestBoot(hello));
     // Check again, because the members may have changed or a later boot of the caller may have connected.
@@ -182,7 +182,7 @@ export class InboundStreams {
   }
 
   /** Like {@link authenticate}, but also registers a long-lived stream. */
-  async admit(stream: InboundStream, proof: proto.Proof | undefined): Promise<void> {
+  async admit(stream: InboundPeerStream, proof: proto.Proof | undefined): Promise<void> {
     await this.authenticate(stream, proof);
     const { key } = stream;
     this.streams.get(key)?.end(new FlotillaError('CANCELLED', 'the same node has opened a newer stream'));
@@ -191,7 +191,7 @@ export class InboundStreams {
   }
 
   /** Unregisters a stream that has ended. */
-  forget(stream: InboundStream): void {
+  forget(stream: InboundPeerStream): void {
     if (this.streams.get(stream.key) === stream) this.streams.delete(stream.key);
   }
 

@@ -63,13 +63,13 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     this.options = options;
     // Each pending probe listens, and all members may restart at once.
     setMaxListeners(0, this.closing.signal);
-    const copies = this.copyDetector();
-    this.streams = new InboundStreams(options, copies);
+    const copyDetector = this.copyDetector();
+    this.streams = new InboundStreams(options, copyDetector);
     this.logRefusal = rejectionLogger(options.logger);
     this.server = new PeerServer({
       ...options,
       streams: this.streams,
-      copies,
+      copyDetector,
       logRefusal: this.logRefusal,
       // Messages from a node that has been replaced are never processed.
       acceptanceBy: (caller) => {

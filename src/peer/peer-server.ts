@@ -23,7 +23,7 @@ import { memberToProto, requireReachable } from './discovery.js';
 import type { Founded } from './founding.js';
 import { type CalleeHandshake, firstRequestOf } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
-import type { InboundStream, InboundStreams } from './inbound-streams.js';
+import type { InboundPeerStream, InboundStreams } from './inbound-streams.js';
 import { mayReceive } from './peer.js';
 import { type RelayHandler, serveRelayed } from './relay.js';
 
@@ -50,7 +50,7 @@ type ForwardOutcome = NonNullable<proto.ForwardResponse['outcome']>;
 
 interface PeerServerParts extends PeerServerOptions {
   readonly streams: InboundStreams;
-  readonly copies: CopyDetector;
+  readonly copyDetector: CopyDetector;
   readonly logRefusal: LogRejection;
   /** Returns undefined if the caller has accepted this node's hello, or a promise to await. See `Peer.acceptance`. */
   acceptanceBy(caller: Hello): Promise<void> | undefined;
@@ -90,7 +90,7 @@ export class PeerServer {
     await this.untilEnded(inbound, received);
   }
 
-  private take({ current, caller }: InboundStream, frame: proto.DeliverRequest): void {
+  private take({ current, caller }: InboundPeerStream, frame: proto.DeliverRequest): void {
     if (!current) return;
     const { events } = this.options;
     // Clock checks do not count as evidence that a node is alive.
@@ -143,7 +143,7 @@ export class PeerServer {
 
   /** Returns a promise while a large batch is validated, so that later batches wait and keep their order. */
   private propose(
-    inbound: InboundStream,
+    inbound: InboundPeerStream,
     { group, packed, producer, conditions, key }: proto.ForwardRequest,
     answer: (proposed: Promise<Proposed>) => void,
   ): Promise<void> | undefined {
@@ -222,14 +222,14 @@ export class PeerServer {
       const { actor, instance, address } = handshake.hello;
       handshake.requireProof(request.proof);
       const predecessor = predecessorIn(request, handshake);
-      if (predecessor !== undefined) await this.options.copies.requireStopped(predecessor);
+      if (predecessor !== undefined) await this.options.copyDetector.requireStopped(predecessor);
       await requireReachable({ actor, instance, address }, self, this.options.security);
       return await addMember({ actor, instance, address }, predecessor);
     });
     await stream.send({ clusterId, members: members.map(memberToProto), vouchers: vouchers.map(voucherToProto) });
   }
 
-  private async greet(call: CallContext, method: string, isOneOfMany = false): Promise<InboundStream> {
+  private async greet(call: CallContext, method: string, isOneOfMany = false): Promise<InboundPeerStream> {
     return await this.withRejectionLog(call.peer, async () => this.options.streams.greet(call, method, isOneOfMany));
   }
 
@@ -245,7 +245,7 @@ export class PeerServer {
 
   /** Authenticates a stream. `acknowledge` sends the first response, which tells the caller that the link is open. */
   private async authenticatePeer(
-    inbound: InboundStream,
+    inbound: InboundPeerStream,
     proof: proto.Proof | undefined,
     acknowledge: () => unknown,
   ): Promise<void> {
@@ -254,7 +254,7 @@ export class PeerServer {
     this.options.onAdmitted(inbound.caller);
   }
 
-  private async untilEnded(inbound: InboundStream, received: Promise<void>): Promise<void> {
+  private async untilEnded(inbound: InboundPeerStream, received: Promise<void>): Promise<void> {
     try {
       await inbound.untilEnded(received);
     } catch (error) {

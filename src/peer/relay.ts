@@ -2,7 +2,7 @@ import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/ind
 import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
 import { decodePlainData, encodePlainData, type PlainEncoding, plainEncodingOf, type proto } from '../wire/index.js';
 import type { CallerHandshake } from './handshake.js';
-import type { InboundStream } from './inbound-streams.js';
+import type { InboundPeerStream } from './inbound-streams.js';
 
 const NOTHING = new Uint8Array(0);
 
@@ -138,7 +138,7 @@ export type RelayHandler = (relay: InboundRelay) => Promise<void>;
  */
 export async function serveRelayed(
   stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
-  { inbound, sentAfterMs }: Pick<InboundRelay, 'sentAfterMs'> & { readonly inbound: InboundStream },
+  { inbound, sentAfterMs }: Pick<InboundRelay, 'sentAfterMs'> & { readonly inbound: InboundPeerStream },
   authenticate: (proof: proto.Proof | undefined) => Promise<void>,
   answer: RelayHandler,
 ): Promise<void> {

@@ -162,7 +162,7 @@ export class Members {
   }
 
   /** Wakes the waiters if the membership has changed. */
-  notice(): void {
+  onTurn(): void {
     if (this.latest === this.seen) return;
     this.seen = this.latest;
     this.checkIdentity();

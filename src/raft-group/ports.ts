@@ -111,7 +111,7 @@ export interface GroupLog {
    * Records the commit index, which is stored with the next write of the log's marker file. `index` must be locally
    * durable. Never blocks.
    */
-  noteCommitted(index: LogIndex): void;
+  recordCommitIndex(index: LogIndex): void;
 }
 
 /** The erased data that a replica has not purged yet, and must hide. */
@@ -177,7 +177,7 @@ export interface QuarantineListener {
   /** Called before a replica's files are closed. */
   stop?(group: GroupId): void;
   /** Called once the replica can be replaced. */
-  gone(group: GroupId, damage: FlotillaError): void;
+  gone(group: GroupId, corruption: FlotillaError): void;
 }
 
 /** Storage that takes a corrupt replica out of service. `GroupDirectory.createGroup` then creates its replacement. */

@@ -14,7 +14,7 @@ import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { LogCompactor } from './log/log-compactor.js';
 import { Replicator } from './log/replicator.js';
-import { Snapshots } from './log/snapshots.js';
+import { SnapshotTransfers } from './log/snapshot-transfers.js';
 import { Members } from './members.js';
 import type { CurrentRedaction, Divergence, LinkState } from './ports.js';
 import { AdmissionQueue } from './requests/admission-queue.js';
@@ -51,7 +51,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   redaction: () => CurrentRedaction = () => undefined;
   private readonly parts: GroupParts<C, M>;
   private readonly proposer: Proposer<C, M>;
-  private readonly snapshots: Snapshots;
+  private readonly snapshots: SnapshotTransfers;
   private readonly compactor: LogCompactor;
   private readonly replicator: Replicator;
   private readonly deadline: Deadline;
@@ -73,7 +73,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.state = state;
     this.members = new Members(parts);
     this.proposer = new Proposer(parts, new AdmissionQueue(parts));
-    this.snapshots = new Snapshots(parts);
+    this.snapshots = new SnapshotTransfers(parts);
     this.compactor = new LogCompactor(parts);
     this.replicator = new Replicator(parts, this.snapshots);
     const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
@@ -400,13 +400,13 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.replicator.sendAll();
     this.processOutput();
     this.replicator.persist();
-    this.noticeCommit();
-    this.noticeRole();
+    this.handleCommit();
+    this.handleRoleChange();
     if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
     for (const { command, resolve, reject } of this.proposer.takeForwardable())
       this.forward(command).then(resolve, reject);
     this.compactor.cut();
-    this.members.notice();
+    this.members.onTurn();
     this.replicator.planCommitNotices(this.proposer.isBusy);
     for (const listener of this.listeners) listener.turned?.();
     this.deadline.set(this.core.nextDeadlineMs);
@@ -424,12 +424,12 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     for (const { requestId, index } of output.reads) this.parts.readIndexes.settled(requestId, index);
   }
 
-  private noticeCommit(): void {
+  private handleCommit(): void {
     const { core, log, stored } = this.parts;
     const { commitIndex, durableIndex } = core;
     // Above the durable index, storage may still hold conflicting entries that it is about to truncate.
     const settledIndex = logIndex(Math.min(commitIndex, durableIndex));
-    stored.noteCommitted(settledIndex);
+    stored.recordCommitIndex(settledIndex);
     this.state.advance(settledIndex);
     this.proposer.applied(this.state.appliedIndex);
     log.evict(settledIndex);
@@ -438,7 +438,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.parts.committed.advance(commitIndex);
   }
 
-  private noticeRole(): void {
+  private handleRoleChange(): void {
     const { role, term, leader } = this.core;
     const seen = this.seenRole;
     if (role === seen.role && term === seen.term && leader === seen.leader) return;

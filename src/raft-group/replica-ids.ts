@@ -118,11 +118,11 @@ export class ReplicaIds implements PeerTransport {
     const entry = this.configuredNode(from);
     const isExpected = entry === undefined || entry.replica === message.fromReplica;
     if (message.type !== 'replica-notice') return isExpected;
-    if (this.options.core.role === 'leader') this.noteReplacement(from, message);
+    if (this.options.core.role === 'leader') this.recordReplacement(from, message);
     return !isExpected;
   }
 
-  private noteReplacement(from: ActorId, { rejected, fromReplica }: ReplicaNotice & Message): void {
+  private recordReplacement(from: ActorId, { rejected, fromReplica }: ReplicaNotice & Message): void {
     const { core, onWaiting } = this.options;
     const entry = core.configuration.members?.find(({ actor }) => actor === from);
     if (entry === undefined) {

@@ -30,7 +30,7 @@ import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
 import { isQuorum } from './quorum.js';
-import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
+import { type CoreOptions, type LeaderRole, RaftOutput, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
 import type { TermStart } from './term-index.js';
 import { startTransfer } from './transfer.js';
@@ -387,9 +387,9 @@ export class RaftCore {
     return startTransfer(this.server, role, to);
   }
 
-  takeOutput(): Output {
+  takeOutput(): RaftOutput {
     const { output } = this.server;
-    this.server.output = new Output();
+    this.server.output = new RaftOutput();
     return output;
   }
 

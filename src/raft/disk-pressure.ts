@@ -47,7 +47,7 @@ export function acceptedEntries(server: ServerState, leader: ActorId, message: A
 // Leader
 
 /** Records the disk pressure in a follower's heartbeat response. */
-export function notePressure(progress: Progress, { diskPressure, round }: HeartbeatResult): void {
+export function recordPressure(progress: Progress, { diskPressure, round }: HeartbeatResult): void {
   // A round 0 response without disk pressure is only a request for a heartbeat.
   if (round === 0 && diskPressure === undefined) return;
   progress.diskPressure = diskPressure ?? 'ok';

@@ -103,7 +103,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
   // The heartbeat may have been delayed, so a quiesced leader must be notified that this server has woken.
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
-  if (message.round > 0) noteHeartbeatMode(server, message.sparse === true);
+  if (message.round > 0) recordHeartbeatMode(server, message.sparse === true);
   // A delayed heartbeat may refer to the log that this server deleted when it last left the Raft group.
   const commitIndex = server.isBehindDeletedLog(server.log)
     ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
@@ -128,7 +128,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
     });
 }
 
-function noteHeartbeatMode(server: ServerState, isSparse: boolean): void {
+function recordHeartbeatMode(server: ServerState, isSparse: boolean): void {
   const { role } = server;
   if (role.name !== 'follower' || (role.isSparse ?? false) === isSparse) return;
   role.isSparse = isSparse;
@@ -142,13 +142,13 @@ export function acknowledgeDurable(server: ServerState): void {
 }
 
 /**
- * Acknowledges only entries that are durable and match the leader's log. If `asked` is set, this responds even without
+ * Acknowledges only entries that are durable and match the leader's log. If `isRequested` is set, this responds even without
  * progress, unless a write in progress will trigger a response.
  */
-export function acknowledge(server: ServerState, leader: ActorId, asked: boolean): void {
+export function acknowledge(server: ServerState, leader: ActorId, isRequested: boolean): void {
   const index = logIndex(Math.min(server.durability.durableIndex, server.matchedIndex));
   const isAllDurable = index === server.matchedIndex;
-  if (index <= server.acknowledgedIndex && !(asked && isAllDurable)) return;
+  if (index <= server.acknowledgedIndex && !(isRequested && isAllDurable)) return;
   server.acknowledgedIndex = index;
   server.send(leader, {
     type: 'append-result',

@@ -7,5 +7,5 @@ export type { HardState, Outbound, PersistStep } from './durability.js';
 export type { AppendPlan, ChangeRejection, SnapshotPlan } from './leader.js';
 export * from './messages.js';
 export * from './quorum.js';
-export type { Output, OwnEntry, ReadResult, Role, Settings } from './server-state.js';
+export type { OwnEntry, RaftOutput, ReadResult, Role, Settings } from './server-state.js';
 export * from './term-index.js';

@@ -10,7 +10,7 @@ import {
   membersOf,
   withIdentities,
 } from './configuration.js';
-import { notePressure, yieldUnderPressure } from './disk-pressure.js';
+import { recordPressure, yieldUnderPressure } from './disk-pressure.js';
 import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.js';
 import { Progress } from './progress.js';
 import {
@@ -253,7 +253,7 @@ export function handleHeartbeatResult(
   progress.lastHeardMs = server.nowMs;
   if (message.round > 0) progress.isSuspected = false;
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
-  notePressure(progress, message);
+  recordPressure(progress, message);
   progress.restartStalledSnapshot(server.nowMs - server.settings.electionTimeoutMs);
   if (progress.takeOverdue(server.nowMs, server.settings)) sendEmptyAppend(server, from, progress);
   confirmReads(server, role);

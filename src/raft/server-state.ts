@@ -86,7 +86,7 @@ export interface OwnEntry {
 }
 
 /** The pending work for the driver, in the order it was produced. Collect it with `RaftCore.takeOutput`. */
-export class Output {
+export class RaftOutput {
   messages: Outbound[] = [];
   reads: ReadResult[] = [];
   /**
@@ -158,7 +158,7 @@ export class ServerState {
   leaderlessTerms = 0;
   /** The number of awake Raft groups on this node, as of the last tick. */
   awakeGroups = 0;
-  output = new Output();
+  output = new RaftOutput();
   /** Whether the configurations list this server's actor id for a predecessor, an earlier instance with the same id. */
   hasStaleIdentity = false;
   private hardState: HardState;

@@ -31,7 +31,7 @@ export function cancelWith(signal: AbortSignal | undefined, cancel: () => void):
  * Limits the read-ahead of a response stream by bytes. grpc-js buffers 16 messages, each of which can be megabytes. The
  * next message is fetched only while less than `readAheadBytes` is buffered.
  */
-export class ReadAhead {
+export class ResponseReadAhead {
   /** The sizes of the buffered messages, oldest first. */
   private readonly sizes: number[] = [];
   private bytes = 0;
@@ -74,7 +74,7 @@ const ITERATOR_QUEUE_LENGTH = 16;
 export interface CallParts {
   readonly address: string;
   readonly cluster: ClusterPin;
-  readonly readAhead: ReadAhead;
+  readonly readAhead: ResponseReadAhead;
   readonly signal: AbortSignal | undefined;
   readonly token?: CallToken | undefined;
 }
@@ -95,7 +95,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
    */
   readonly ended: Promise<FlotillaError | undefined>;
   private readonly surface: ClientReadableStream<Response>;
-  private readonly readAhead: ReadAhead;
+  private readonly readAhead: ResponseReadAhead;
   private failed: FlotillaError | undefined;
   private stopReceiving: ((error: Error) => void) | undefined;
 

@@ -9,7 +9,14 @@ import { FlotillaError, LIMITS, present } from '../base/index.js';
 import { encodeMessage, proto } from '../wire/index.js';
 import { CallToken } from './call-token.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
-import { ClientDuplex, ClientReadable, callError, cancelWith, deferToNextTurn, ReadAhead } from './client-call.js';
+import {
+  ClientDuplex,
+  ClientReadable,
+  callError,
+  cancelWith,
+  deferToNextTurn,
+  ResponseReadAhead,
+} from './client-call.js';
 import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelLimits, clientOptions } from './connections.js';
@@ -44,7 +51,7 @@ export class RpcClient<Service extends RpcService> {
   readonly address: string;
   private readonly service: Service;
   private readonly client: Client;
-  private readonly dialling = new Dialer();
+  private readonly dialer = new Dialer();
   private readonly cluster: ClusterPin;
   private readonly security: ChannelSecurity;
   /** The number of calls in flight. */
@@ -57,7 +64,7 @@ export class RpcClient<Service extends RpcService> {
     this.security = options.security ?? this.cluster.security;
     this.service = service;
     this.address = address;
-    const channel = this.dialling.channelTo(address);
+    const channel = this.dialer.channelTo(address);
     const security = this.security.route?.(address) ?? channelPartsOf(this.security);
     this.client = new Client(channel.target, security.credentials, {
       ...clientOptions(options),
@@ -181,7 +188,7 @@ export class RpcClient<Service extends RpcService> {
   close(): void {
     if (this.closed) return;
     this.closed = true;
-    this.dialling.stop();
+    this.dialer.stop();
     deferToNextTurn(() => this.client.close());
     this.releaseWhenIdle();
   }
@@ -200,7 +207,7 @@ export class RpcClient<Service extends RpcService> {
   /** Gives a responsive peer time to close its side, then destroys the sockets. */
   private releaseWhenIdle(): void {
     if (this.closed && this.calls === 0)
-      setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionLingerMs).unref();
+      setTimeout(() => this.dialer.destroySockets(), LIMITS.connectionLingerMs).unref();
   }
 
   private method(service: RpcService, name: string): ServiceDefinition[string] {
@@ -225,7 +232,7 @@ export class RpcClient<Service extends RpcService> {
     const { address, cluster } = this;
     const token = this.newToken();
     token?.keepRenewed((previous) => this.renew(previous));
-    const parts = { address, cluster, token, readAhead: new ReadAhead(), signal: options.signal };
+    const parts = { address, cluster, token, readAhead: new ResponseReadAhead(), signal: options.signal };
     const decode = parts.readAhead.metered<Response>(responseDeserialize);
     return { path, encode, decode, more: [this.metadata(options), toGrpc(options, token)] as const, parts };
   }

@@ -68,7 +68,7 @@ export interface InboundStreamOptions extends InboundMethod {
   /** The connection's memory budgets for this caller. */
   readonly budgets: Budgets;
   /** Schedules the call's messages and its end fairly with those of other connections. */
-  readonly pace: CallScheduler;
+  readonly scheduler: CallScheduler;
   readonly connection: object;
   /** A monotonic lower bound on when the caller started the stream. */
   readonly sentAfterMs: number;
@@ -169,9 +169,9 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** All writes of a broken connection complete at once, and each ends a call in grpc-js, so they are paced. */
   write(chunk: Buffer, written: (error?: Error | null) => void): boolean {
-    const { pace, connection } = this.options;
+    const { scheduler, connection } = this.options;
     return this.stream.write(chunk, (error) => {
-      if (this.destroyed || this.closed) pace.enqueue(connection, () => written(error));
+      if (this.destroyed || this.closed) scheduler.enqueue(connection, () => written(error));
       else written(error);
     });
   }
@@ -191,8 +191,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** Returns undefined if the next message may be handled now, or a promise. Peer calls never wait behind clients. */
   turn(): Promise<void> | undefined {
-    const { admits, pace, connection } = this.options;
-    return admits === 'nodes' ? undefined : pace.waitForSlot(connection);
+    const { admits, scheduler, connection } = this.options;
+    return admits === 'nodes' ? undefined : scheduler.waitForSlot(connection);
   }
 
   /** Returns the message for the placeholder that grpc-js has just delivered. The caller must `release` it. */
@@ -392,11 +392,11 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private onClose(): void {
     this.dropAll();
     this.state = 'closed';
-    const { pace, connection, responseStream } = this.options;
+    const { scheduler, connection, responseStream } = this.options;
     const emitClose = (): boolean => this.emit('close');
     // A closed connection can end thousands of streaming calls at once.
-    if (responseStream) pace.enqueue(connection, emitClose);
-    else pace.run(connection, emitClose);
+    if (responseStream) scheduler.enqueue(connection, emitClose);
+    else scheduler.run(connection, emitClose);
   }
 }
 

@@ -96,12 +96,12 @@ interface InboundOptions extends ConnectionBudgetOptions {
 
 /** Authenticates all inbound calls and applies their call and memory limits. See docs/reference/limits.md. */
 export class Inbound {
-  readonly sockets: GrpcConnections;
+  readonly grpcConnections: GrpcConnections;
   private readonly methods = new Map<string, InboundMethod>();
   private readonly streams = new Map<string, InboundStream>();
   private readonly budgets = new CallerBudgets();
   private readonly connections = new WeakMap<ServerHttp2Session, Connection>();
-  private readonly pace = new CallScheduler();
+  private readonly scheduler = new CallScheduler();
   /** Separate limits, so that client calls never close a peer's connection or cause a health check to be rejected. */
   private readonly calls: Readonly<Record<CallKind, CallLimit<ServerHttp2Session>>> = {
     client: new CallLimit(LIMITS.calls),
@@ -124,7 +124,7 @@ export class Inbound {
     onConnected,
     ...budget
   }: InboundOptions) {
-    this.sockets = new GrpcConnections(budget);
+    this.grpcConnections = new GrpcConnections(budget);
     this.clusterId = clusterId;
     this.security = security;
     this.metered = metered;
@@ -145,7 +145,7 @@ export class Inbound {
       const session = stream.session as ServerHttp2Session | undefined;
       // The event is emitted asynchronously, so the connection may already be closed.
       if (session === undefined || !this.mayBegin(stream, session, String(headers[':path']))) return;
-      this.pace.run(session, () => {
+      this.scheduler.run(session, () => {
         // The caller may have cancelled it while it was queued.
         if (!stream.destroyed) this.onStream(stream, session, headers, handle);
       });
@@ -192,7 +192,7 @@ export class Inbound {
       end();
       throw tooManyCalls('this connection');
     };
-    return { inbound: budget, begin, paced: (step) => this.pace.enqueue(session, step) };
+    return { inbound: budget, begin, paced: (step) => this.scheduler.enqueue(session, step) };
   }
 
   private onSession(session: ServerHttp2Session): void {
@@ -203,7 +203,7 @@ export class Inbound {
       budgets.close();
     });
     this.connections.set(session, {
-      socket: this.sockets.port.of(session.socket),
+      socket: this.grpcConnections.port.of(session.socket),
       budgets,
       hasClusterKey: hasClusterKey(session),
       sentAfterMs: performance.now(),
@@ -248,7 +248,7 @@ export class Inbound {
     try {
       caller = this.callerOf(credentials, method, peer);
       const kind = SPECIAL_SHARES.get(path) ?? this.kindOf(path, session);
-      stream.once('close', this.sockets.admit(connection.socket, kind, caller));
+      stream.once('close', this.grpcConnections.admit(connection.socket, kind, caller));
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
       this.onAnswered?.(path, { caller, peer }, code);
@@ -274,7 +274,7 @@ export class Inbound {
       credentials,
       compression,
       budgets,
-      pace: this.pace,
+      scheduler: this.scheduler,
       connection: session,
       sentAfterMs,
       clusterId,

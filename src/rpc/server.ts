@@ -84,7 +84,7 @@ export class RpcServer {
   private readonly services: string[] = [];
   private readonly decoders = new Map<string, RequestDecoder>();
   private readonly inbound: Inbound;
-  private listener: Listener | undefined;
+  private listener: PortListener | undefined;
 
   constructor(options: RpcServerOptions) {
     this.options = options;
@@ -141,14 +141,14 @@ export class RpcServer {
     addReflection(this.server, protocol().descriptorSet);
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     for (const http2Server of http2ServersOf(this.server)) this.inbound.intercept(http2Server.on('session', keepAlive));
-    this.listener = new Listener(this.options.security, this.inbound.sockets.port, (socket) =>
+    this.listener = new PortListener(this.options.security, this.inbound.grpcConnections.port, (socket) =>
       injector.injectConnection(socket),
     );
     return await this.listener.listen(host, port);
   }
 
   get shares(): GrpcConnections['shares'] {
-    return this.inbound.sockets.shares;
+    return this.inbound.grpcConnections.shares;
   }
 
   /** Ends the streaming calls whose credentials are no longer valid. Call it after revoking credentials. */
@@ -207,7 +207,7 @@ function addReflection(server: Server, descriptorSet: Uint8Array): void {
 }
 
 /** The listening sockets on all addresses of a host name, and their accepted connections. */
-class Listener {
+class PortListener {
   private readonly servers: NetServer[] = [];
   private readonly sockets = new Set<Socket>();
   private readonly security: ServerSecurity | undefined;

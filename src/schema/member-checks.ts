@@ -23,16 +23,16 @@ export function memberChecks(schema: Subschema, evaluator: Evaluator): Check[] {
 }
 
 function contains(wanted: Subschema, { minContains = 1, maxContains }: SchemaObject, evaluator: Evaluator): Check {
-  const [least, most] = [Number(minContains), Number(maxContains ?? Infinity)];
-  const reason = `must contain at least ${least}${most === Infinity ? '' : ` and no more than ${most}`} valid item(s)`;
+  const [min, max] = [Number(minContains), Number(maxContains ?? Infinity)];
+  const reason = `must contain at least ${min}${max === Infinity ? '' : ` and no more than ${max}`} valid item(s)`;
   return (value) => {
     if (!Array.isArray(value)) return undefined;
     let count = 0;
     for (const item of value) {
-      if (count >= least && most === Infinity) break;
+      if (count >= min && max === Infinity) break;
       if (evaluator.evaluate(wanted, item) === undefined) count++;
     }
-    return count >= least && count <= most ? undefined : reason;
+    return count >= min && count <= max ? undefined : reason;
   };
 }
 

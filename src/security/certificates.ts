@@ -74,7 +74,7 @@ export class CertificateAuthority {
     return `${AUTHORITY_NAME} ${identifier.slice(0, 16)}`;
   }
 
-  private issue(asked: {
+  private issue(requested: {
     readonly publicKey: KeyObject;
     readonly name: string;
     readonly serialNumber: Uint8Array;
@@ -83,10 +83,10 @@ export class CertificateAuthority {
     readonly extensions: readonly X509.Extension[];
   }): string {
     const { asn1, x509 } = libraries();
-    const { publicKey, name, notBefore, notAfter, extensions } = asked;
+    const { publicKey, name, notBefore, notAfter, extensions } = requested;
     const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
     const authority = new x509.KeyIdentifier(keyIdentifier(createPublicKey(this.key)));
-    const serialNumber = Uint8Array.from(asked.serialNumber);
+    const serialNumber = Uint8Array.from(requested.serialNumber);
     // Serial numbers must be positive (RFC 5280, section 4.1.2.2).
     serialNumber[0] = ((serialNumber[0] ?? 0) & 0x3f) | 0x40;
     const content = new x509.TBSCertificate({

@@ -42,7 +42,7 @@ export interface ServiceOptions {
   readonly view: () => ClusterView;
   readonly fetchNodeStatus: FetchNodeStatus;
   readonly reports: NodeReports;
-  readonly reading: ReadResources;
+  readonly readResources: ReadResources;
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
   readonly observer?: ServiceObserver;
@@ -88,7 +88,7 @@ export class Service {
   readonly intake: AppendAdmission;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, fetchNodeStatus, reading, observer } = options;
+    const { streams, limits, metrics, storage, view, fetchNodeStatus, readResources, observer } = options;
     this.admission = new AppendAdmission({
       limits,
       metrics,
@@ -100,19 +100,19 @@ export class Service {
     this.events = new EventUseCases({
       streams,
       metrics,
-      reading,
+      readResources,
       dispatcher,
       view,
       admission: this.admission,
       ...observer,
     });
     const catalogue = new Catalogue(streams, dispatcher, view);
-    this.streams = new StreamUseCases({ streams, reading, dispatcher, catalogue });
-    this.groups = new GroupUseCases({ streams, reading, dispatcher, admission: this.admission, ...observer });
+    this.streams = new StreamUseCases({ streams, readResources, dispatcher, catalogue });
+    this.groups = new GroupUseCases({ streams, readResources, dispatcher, admission: this.admission, ...observer });
     this.channels = new ChannelUseCases(streams, dispatcher);
     this.aggregates = new AggregateUseCases(dispatcher);
     this.erasures = new ErasureUseCases(streams, dispatcher, view);
-    this.traces = new TraceUseCases(streams, reading, dispatcher);
+    this.traces = new TraceUseCases(streams, readResources, dispatcher);
     this.cluster = new ClusterUseCases(view, fetchNodeStatus, dispatcher, catalogue);
     this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);
     this.diagnostics = new DiagnosticsUseCases(view, options.reports);
@@ -122,13 +122,19 @@ export class Service {
     const tokens = { ...options.tokens, logIn };
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
-    this.schedule = new ScheduleUseCases(dispatcher, reading, tokens.keys?.cursors);
+    this.schedule = new ScheduleUseCases(dispatcher, readResources, tokens.keys?.cursors);
     this.projections = new ProjectionUseCases(dispatcher, { view, isSecured, storeRun: options.storeRun });
     this.webhooks = new WebhookUseCases(dispatcher, isSecured);
     const revocations = new Revocations(view, this.webhooks);
     this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });
     this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
-    this.backups = new BackupUseCases({ streams, storage, reading, dispatcher, clusterId: () => view().clusterId });
+    this.backups = new BackupUseCases({
+      streams,
+      storage,
+      readResources,
+      dispatcher,
+      clusterId: () => view().clusterId,
+    });
   }
 }

@@ -1,8 +1,8 @@
 import { messageOf } from '../base/index.js';
 import { Violation } from './checks/violation.js';
-import type { Figures } from './figures.js';
 import type { PlantedBug } from './runtime/cluster-options.js';
 import { Simulation } from './simulation.js';
+import type { SimulationStats } from './stats.js';
 
 export const STEPS_DEFAULT = 20_000;
 
@@ -16,7 +16,7 @@ export interface Outcome {
   readonly seed: number;
   readonly steps: number;
   readonly traceHash: number;
-  readonly figures: Figures;
+  readonly stats: SimulationStats;
 }
 
 /** A failed run, with the violated property, the step and a command to reproduce it. */
@@ -54,6 +54,6 @@ export async function runSeed(options: RunOptions): Promise<Outcome> {
   } catch (error) {
     throw new SimulationFailure(options, simulation, error);
   }
-  const { steps, traceHash, figures } = simulation;
-  return { seed: options.seed, steps, traceHash, figures };
+  const { steps, traceHash, stats } = simulation;
+  return { seed: options.seed, steps, traceHash, stats };
 }

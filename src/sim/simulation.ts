@@ -8,14 +8,14 @@ import { RandomFaults } from './faults/random-faults.js';
 import { ReplicaLosses } from './faults/replica-losses.js';
 import { SlowDisks } from './faults/slow-disks.js';
 import { StaleFiles } from './faults/stale-files.js';
-import { noFigures } from './figures.js';
-import { Cluster, SETTINGS } from './runtime/cluster.js';
+import { SETTINGS, SimulatedCluster } from './runtime/cluster.js';
 import type { PlantedBug } from './runtime/cluster-options.js';
 import type { SimulatedHost } from './runtime/simulated-host.js';
+import { emptyStats } from './stats.js';
 import { ChannelChanges } from './workloads/channel-changes.js';
 import { Clients } from './workloads/clients.js';
 import { ConditionalClients } from './workloads/conditional-clients.js';
-import { Consumers } from './workloads/consumers.js';
+import { SimulatedConsumers } from './workloads/consumers.js';
 import { Erasures } from './workloads/erasures.js';
 import { GlobTails } from './workloads/glob-tails.js';
 import { Operators } from './workloads/operators.js';
@@ -42,7 +42,7 @@ const ERASURES = 0x65726173;
 const ERASURE_SHARE = 0.25;
 
 /** The number of events scheduled per event loop iteration. Promises settle after each one. */
-const EVENTS_PER_TURN = 256;
+const EVENTS_PER_ITERATION = 256;
 
 /** The maximum delay before an expired event is deleted. */
 const LATE_MS = 1500;
@@ -54,13 +54,13 @@ export interface SimulationOptions {
 
 /** A simulated cluster with its clients, operators and faults. The seed determines the whole run. */
 export class Simulation {
-  readonly figures = noFigures();
-  readonly cluster: Cluster;
+  readonly stats = emptyStats();
+  readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private readonly quiescence: boolean;
   private readonly clients: Clients;
   private readonly globTails: GlobTails;
-  private readonly groupMembers: Consumers;
+  private readonly groupMembers: SimulatedConsumers;
   private readonly losses: ReplicaLosses | undefined;
   private readonly erasures: Erasures | undefined;
 
@@ -74,7 +74,7 @@ export class Simulation {
     const withStaleFiles = (share: number): boolean =>
       bug === undefined ? staleRandom() < share : bug.concernsStaleFiles === true;
     const hasStaleFiles = withStaleFiles(0.5);
-    this.cluster = new Cluster({
+    this.cluster = new SimulatedCluster({
       seed,
       random: this.random,
       founders,
@@ -84,12 +84,12 @@ export class Simulation {
       quiescence: this.quiescence,
       sparseHeartbeats: seed % 4 === 3,
       usesJournal: withStaleFiles(hasStaleFiles ? 0.8 : 0.3),
-      figures: this.figures,
+      stats: this.stats,
       bug,
     });
     const { cluster } = this;
     this.clients = new Clients(cluster);
-    const operators = new Operators(cluster, { busy: spares > 0, gapMsMax: storm ? 200 : 500, membersLeast: founders });
+    const operators = new Operators(cluster, { busy: spares > 0, gapMsMax: storm ? 200 : 500, membersMin: founders });
     const faults = {
       cluster,
       clients: this.clients,
@@ -112,7 +112,7 @@ export class Simulation {
     new Outsiders(cluster, seededRandom(seed ^ OUTSIDERS), bug).begin();
     if (bug === undefined || bug.concernsTags === true)
       new TaggedCommands(cluster, seededRandom(seed ^ TAGS)).begin(bug !== undefined);
-    this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS), seededRandom(seed ^ ORDERS));
+    this.groupMembers = new SimulatedConsumers(cluster, seededRandom(seed ^ GROUPS), seededRandom(seed ^ ORDERS));
     const erasureRandom = seededRandom(seed ^ ERASURES);
     if (bug === undefined ? erasureRandom() < ERASURE_SHARE : bug.concernsErasure === true)
       this.erasures = new Erasures(cluster, erasureRandom);
@@ -128,7 +128,7 @@ export class Simulation {
   }
 
   get steps(): number {
-    return this.cluster.turns.steps;
+    return this.cluster.scheduler.steps;
   }
 
   get traceHash(): number {
@@ -137,8 +137,8 @@ export class Simulation {
 
   /** Runs for the given number of steps. Rejects with the first violation. */
   async runSteps(steps: number): Promise<void> {
-    const end = this.cluster.turns.steps + steps;
-    await this.runWhile(() => this.cluster.turns.steps < end);
+    const end = this.cluster.scheduler.steps + steps;
+    await this.runWhile(() => this.cluster.scheduler.steps < end);
   }
 
   /** Stops all faults, then checks liveness: a leader must be elected, and all logs must converge. */
@@ -158,7 +158,7 @@ export class Simulation {
     const { streamGroup, clusterGroup } = cluster;
     for (const group of [streamGroup, clusterGroup])
       await this.within(10, 'a leader is elected after faults stop', () => group.leader !== undefined);
-    await this.within(50, 'every quarantined replica is replaced', () => this.losses?.isHealing !== true);
+    await this.within(50, 'every quarantined replica is replaced', () => this.losses?.isRecovering !== true);
     const isLost = (actor: ActorId): boolean => cluster.hosts.get(actor)?.condition === 'lost';
     await this.within(50, 'logs converge after faults stop', () =>
       [streamGroup, clusterGroup].every((group) => group.areLogsEqual(isLost)),
@@ -182,17 +182,17 @@ export class Simulation {
 
   /** A stream that has lost half of its replicas must wait for an operator, even though all its nodes are running. */
   private async loseMajority(losses: ReplicaLosses): Promise<void> {
-    const { cluster, figures } = this;
+    const { cluster, stats } = this;
     for (const host of cluster.hosts.values()) cluster.start(host);
     const isSettled = (): boolean => this.membersAreAgreed() && cluster.streamGroup.areLogsEqual(() => false);
     await this.within(50, 'members converge after a restart', isSettled);
     const { members } = this;
     const lost = members.slice(Math.floor(members.length / 2)).flatMap((actor) => cluster.hosts.get(actor) ?? []);
     for (const host of lost) losses.destroy(host, DEFAULT_GROUP);
-    const { elections } = figures;
+    const { elections } = stats;
     const untilMs = cluster.queue.nowMs + 8 * SETTINGS.electionTimeoutMs;
     await this.runWhile(() => cluster.queue.nextMs <= untilMs);
-    if (figures.elections > elections || lost.some(({ stream }) => stream?.group.members.isAdmitted))
+    if (stats.elections > elections || lost.some(({ stream }) => stream?.group.members.isAdmitted))
       throw new Violation('replacements do not count towards a majority before they are admitted', this.describe());
   }
 
@@ -261,7 +261,7 @@ export class Simulation {
     const oldest = leader.records.find(isKept);
     return (
       oldest === undefined ||
-      (cluster.clocks.births.ageMs(oldest, cluster.queue.nowMs) ?? 0) <= settings.maxAgeMs + LATE_MS
+      (cluster.clocks.appendTimes.ageMs(oldest, cluster.queue.nowMs) ?? 0) <= settings.maxAgeMs + LATE_MS
     );
   }
 
@@ -319,7 +319,8 @@ export class Simulation {
         else if (last) plan();
       };
       const plan = (): void => {
-        for (let planned = 1; planned <= EVENTS_PER_TURN; planned++) setImmediate(turn, planned === EVENTS_PER_TURN);
+        for (let planned = 1; planned <= EVENTS_PER_ITERATION; planned++)
+          setImmediate(turn, planned === EVENTS_PER_ITERATION);
       };
       plan();
     });

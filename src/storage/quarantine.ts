@@ -80,7 +80,7 @@ export class Quarantine implements ReplicaQuarantine {
   /** Quarantines the replicas that failed verification at startup. */
   async moveAll(corrupt: ReadonlyMap<GroupId, FlotillaError>, journaled: JournaledRecords): Promise<void> {
     this.requireAllowed(corrupt, [...this.options.stores.keys()]);
-    for (const [group, damage] of corrupt) await this.move(group, damage, journaled.get(group) ?? []);
+    for (const [group, corruption] of corrupt) await this.move(group, corruption, journaled.get(group) ?? []);
   }
 
   /**
@@ -97,7 +97,7 @@ export class Quarantine implements ReplicaQuarantine {
   }
 
   isMarkedCorrupt(group: GroupId): boolean {
-    return this.options.stores.get(group)?.damage !== undefined;
+    return this.options.stores.get(group)?.corruption !== undefined;
   }
 
   contain(group: GroupId, error: unknown): boolean {
@@ -144,33 +144,33 @@ export class Quarantine implements ReplicaQuarantine {
 
   /** If a replica is marked corrupt, waits until it has been removed and then rejects with its error. */
   async requireIntact(group: GroupId): Promise<void> {
-    const damage = this.options.stores.get(group)?.damage;
-    if (damage === undefined) return;
-    await this.dismissOnce(group, damage);
-    throw damage;
+    const corruption = this.options.stores.get(group)?.corruption;
+    if (corruption === undefined) return;
+    await this.dismissOnce(group, corruption);
+    throw corruption;
   }
 
-  private dismissOnce(group: GroupId, damage: FlotillaError): Promise<void> {
-    const dismissal = this.dismissals.get(group) ?? this.dismiss(group, damage);
+  private dismissOnce(group: GroupId, corruption: FlotillaError): Promise<void> {
+    const dismissal = this.dismissals.get(group) ?? this.dismiss(group, corruption);
     this.dismissals.set(group, dismissal);
     return dismissal;
   }
 
   /** Removes a corrupt replica from the storage, after the writes that are already queued for it. */
-  private async dismiss(group: GroupId, damage: FlotillaError): Promise<void> {
+  private async dismiss(group: GroupId, corruption: FlotillaError): Promise<void> {
     const { writer, removing } = this.options;
     removing.add(group);
     await writer.persist([{ group, records: [] }]).catch((error: unknown) => {
-      if (error !== damage) throw error;
+      if (error !== corruption) throw error;
     });
     await writer.dismiss(group);
     removing.delete(group);
     this.dismissals.delete(group);
-    for (const listener of this.listeners) listener.gone(group, damage);
+    for (const listener of this.listeners) listener.gone(group, corruption);
   }
 
   private requireAllowed(corrupt: ReadonlyMap<GroupId, FlotillaError>, stored: readonly GroupId[]): void {
-    for (const damage of corrupt.values()) if (damage instanceof OutdatedReplica) throw damage;
+    for (const corruption of corrupt.values()) if (corruption instanceof OutdatedReplica) throw corruption;
     const [first] = corrupt.values();
     if (first !== undefined && !this.allows([...corrupt.keys()], stored)) throw first;
   }
@@ -180,10 +180,10 @@ export class Quarantine implements ReplicaQuarantine {
     return this.options.policy?.allows(corrupt, intact) === true;
   }
 
-  private move(group: GroupId, damage: FlotillaError, journaled: readonly LogRecord[]): Promise<void> {
+  private move(group: GroupId, corruption: FlotillaError, journaled: readonly LogRecord[]): Promise<void> {
     const { settings, groupsPath, held, expected, policy } = this.options;
     return this.changing.run(async () => {
-      const replica = { group, journaled, reason: damage.message, atMs: Math.floor(settings.clock.utcMs()) };
+      const replica = { group, journaled, reason: corruption.message, atMs: Math.floor(settings.clock.utcMs()) };
       const note = await moveToQuarantine(settings.disk, groupsPath, replica);
       this.notes.set(group, note);
       await expected.add(quarantineNoteName(group));

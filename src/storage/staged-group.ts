@@ -36,7 +36,7 @@ export async function stageGroup(created: NewGroup, options: StagingOptions): Pr
     },
     finish: () =>
       publish(async () => {
-        own.group(group).noteCommitted(lastIndex);
+        own.group(group).recordCommitIndex(lastIndex);
         await own.close();
         await disk.rename(join(groupsPath, String(group)), path);
         await disk.syncDirectory(dirname(path));

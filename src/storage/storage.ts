@@ -139,7 +139,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         hasSpaceFor: (bytes) => isDiskOk() && bytes <= spareBytes(),
         mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
       },
-      healing: this.repairContext,
+      repair: this.repairContext,
       onFailure: fail,
     };
     const { stores } = this;
@@ -199,7 +199,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const contain = (error: unknown): boolean => this.quarantine.contain(id, error);
     // The writer reports its own failures.
     const wakeWriter = (): void => void this.persist([{ group: id, records: [] }]).catch(() => undefined);
-    const purging: NodePurge = {
+    const nodePurge: NodePurge = {
       hasSpaceFor: this.settings.indexFiles.hasSpaceFor,
       removeJournal: () =>
         this.closed || this.failure !== undefined
@@ -207,7 +207,13 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
           : this.trackChange(this.writer.removeJournal()),
       deleteCopies: (erasure, isVoter) => this.quarantine.deleteCopies({ group: id, isVoter, ...erasure }),
     };
-    return { ...this.settings, wakeWriter, contain, purging, onFailure: (error) => contain(error) || this.fail(error) };
+    return {
+      ...this.settings,
+      wakeWriter,
+      contain,
+      nodePurge,
+      onFailure: (error) => contain(error) || this.fail(error),
+    };
   }
 
   /** Enables repairs that fetch records from `source`, and starts the background scrub. */

@@ -61,7 +61,11 @@ export class AggregateSnapshots {
    * Returns the newest snapshot up to a committed record. Returns undefined if the snapshot was discarded or retention
    * removed one of its events.
    */
-  async find(key: Uint8Array, through: LogIndex, turns: TimeSlices = UNSLICED): Promise<AggregateSnapshot | undefined> {
+  async find(
+    key: Uint8Array,
+    through: LogIndex,
+    slices: TimeSlices = UNSLICED,
+  ): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
     // A read that includes events after a discard must also observe that discard.
     await group.state.reached(through);
@@ -72,7 +76,7 @@ export class AggregateSnapshots {
         return view.newestSnapshot(key, { from, to: through }, firstCounter);
       });
       if (typeof found !== 'number') return found;
-      await turns.reserve?.();
+      await slices.reserve?.();
       const [record] = await group.read(logIndex(found), logIndex(found), 1);
       return record === undefined || isPurgedSnapshot(record.payload)
         ? undefined

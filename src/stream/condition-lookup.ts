@@ -42,7 +42,7 @@ export interface ConditionLookupOptions {
   readonly group: StreamGroup;
   readonly index: EventIndex;
   readonly events: EventLookup;
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
 }
 
 /**
@@ -51,12 +51,12 @@ export interface ConditionLookupOptions {
  */
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
-  private readonly turns: TimeSlicer;
+  private readonly slices: TimeSlicer;
   private lastUsedIndex = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConditionLookupOptions) {
     this.options = options;
-    this.turns = options.turns;
+    this.slices = options.slices;
   }
 
   /**
@@ -83,7 +83,7 @@ export class ConditionLookup {
 
   /** Collects a large batch's last event of each namespace and type, in time slices. */
   async lastEventsSliced({ body }: PackedBody): Promise<UnplacedEvents> {
-    return await runSliced(this.turns, collectLastEvents(body));
+    return await runSliced(this.slices, collectLastEvents(body));
   }
 
   /**
@@ -115,8 +115,8 @@ export class ConditionLookup {
 
   /** Returns the last indexed record, if it is recent and the condition is on names that have no indexed events. */
   private absentThrough(condition: AppendCondition): number | undefined {
-    const { group, index, turns } = this.options;
-    if (condition.items !== undefined || !isKeyed(condition) || turns.isDue) return undefined;
+    const { group, index, slices } = this.options;
+    if (condition.items !== undefined || !isKeyed(condition) || slices.isDue) return undefined;
     // `GuardAdmission` does not know about retention, so the events that are left to it must all be retained.
     const oldestCounter = Math.max(firstOf(group).firstCounter, group.tail.nextCounter - RECENT_EVENTS.keyed);
     return index.peek((view) =>
@@ -166,16 +166,16 @@ export class ConditionLookup {
     seen: number,
     through: LogIndex,
   ): Promise<NewestEvent | undefined> {
-    const { group, index, events, turns } = this.options;
+    const { group, index, events, slices } = this.options;
     const { afterCounter } = condition;
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
     if (afterCounter + 1 >= group.state.machine.nextCounter) return undefined;
     const start = afterCounter === 0 ? undefined : await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
-    const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, turns });
+    const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, slices });
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);
-      const event = await runSliced(turns, newestIn(found, condition));
+      const event = await runSliced(slices, newestIn(found, condition));
       if (event !== undefined && event.id.counter > afterCounter)
         return { namespace: event.namespace, counter: event.id.counter, actor: event.id.actor, index: to };
       to = logIndex(found.through - 1);

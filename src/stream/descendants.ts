@@ -25,21 +25,21 @@ export async function* descendantsOf(
   { id, index: first, maxDepth, within }: Ancestor,
   through: LogIndex,
   index: EventIndex,
-  turns: TimeSlices,
+  slices: TimeSlices,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { log } = index;
   const descent = new DescendantSearch(id, maxDepth, within);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
-    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, turns));
+    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, slices));
     // The index drops removed records silently, so fall back to the log, which reports them.
     const isAnswered = indexed !== undefined && next > log.begin.index;
     if (!isAnswered) descent.rollBack();
-    const last = isAnswered ? indexed : await addRead(descent, span, log, turns);
+    const last = isAnswered ? indexed : await addRead(descent, span, log, slices);
     const { events, isWhole } = descent.take();
     if (events.length > 0) yield events;
     if (isWhole) next = advanced(next, logIndex(last + 1), 'tracing an event');
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
   }
 }
 
@@ -48,7 +48,7 @@ async function addIndexed(
   descent: DescendantSearch,
   span: Span,
   { view, log }: { readonly view: IndexView; readonly log: CommittedLog },
-  turns: TimeSlices,
+  slices: TimeSlices,
 ): Promise<number | undefined> {
   // An index query may run more than once, so discard the results of an earlier attempt.
   descent.rollBack();
@@ -58,12 +58,12 @@ async function addIndexed(
   // known at that time.
   const additionsWhenRead = new Map<number, number>();
   for await (const { parent, posting } of children.postings) {
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
     const { index, first, last, form } = posting;
     if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(index) ?? -1))
       continue;
     if (form === FORMS.log) {
-      await addRead(descent, { from: index, to: index }, log, turns);
+      await addRead(descent, { from: index, to: index }, log, slices);
       if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(index, descent.additions);
       continue;
     }
@@ -78,10 +78,10 @@ async function addRead(
   descent: DescendantSearch,
   { from, to }: Span,
   log: CommittedLog,
-  turns: TimeSlices,
+  slices: TimeSlices,
 ): Promise<number> {
   const records = await log.read(logIndex(from), logIndex(to), LIMITS.readChunkBytes);
-  await runSliced(turns, addingChildren(descent, records));
+  await runSliced(slices, addingChildren(descent, records));
   return present(records.at(-1), 'a log read returned no records').index;
 }
 

@@ -34,7 +34,7 @@ export interface CheckedBatch extends BatchCheck {
 
 export interface EventChecksOptions {
   readonly group: StreamGroup;
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
 }
 
 /**
@@ -43,14 +43,14 @@ export interface EventChecksOptions {
  */
 export class EventChecks {
   private readonly group: StreamGroup;
-  private readonly turns: TimeSlicer;
+  private readonly slices: TimeSlicer;
   /** The settings that {@link compiled} was built from. */
   private validation: Validation | undefined;
   private compiled: readonly CompiledSchema[] = [];
 
-  constructor({ group, turns }: EventChecksOptions) {
+  constructor({ group, slices }: EventChecksOptions) {
     this.group = group;
-    this.turns = turns;
+    this.slices = slices;
   }
 
   /** Whether a batch needs validation. */
@@ -61,7 +61,7 @@ export class EventChecks {
 
   /** Throws INVALID_ARGUMENT if a schema is invalid or its cost is unbounded. */
   async checkSchemas({ schemas = [] }: ValidationChanges, field: string): Promise<void> {
-    await runSliced(this.turns, compilingNew(schemas, field));
+    await runSliced(this.slices, compilingNew(schemas, field));
   }
 
   /** Whether one of these schemas needs cluster version 4. Throws INVALID_ARGUMENT if no version accepts it. */
@@ -69,7 +69,7 @@ export class EventChecks {
     checkValidationChanges(changes, 'schemas');
     await this.checkSchemas(changes, 'schemas');
     for (const { schema } of changes.schemas ?? [])
-      if (schema !== '' && !(await runSliced(this.turns, loadingOnVersion3(schema)))) return true;
+      if (schema !== '' && !(await runSliced(this.slices, loadingOnVersion3(schema)))) return true;
     return false;
   }
 
@@ -78,12 +78,12 @@ export class EventChecks {
     if (this.group.role !== 'leader') return { validation: NOT_VALIDATED, body };
     const { validation } = this.group.state.machine;
     if (validation !== this.validation) {
-      this.compiled = await runSliced(this.turns, compiling(validation?.schemas ?? [], this.compiled));
+      this.compiled = await runSliced(this.slices, compiling(validation?.schemas ?? [], this.compiled));
       this.validation = validation;
     }
     if (this.compiled.length === 0 && !hasEmptyNamespace(body.body)) return { validation, body };
     const keepsDeadLetters = isStored && validation?.deadLetters === true;
-    return { validation, ...(await runSliced(this.turns, checking(body, this.compiled, keepsDeadLetters))) };
+    return { validation, ...(await runSliced(this.slices, checking(body, this.compiled, keepsDeadLetters))) };
   }
 }
 
@@ -177,11 +177,11 @@ function* invalidEvents(
     ofNamespaces.push(namespace === '' ? undefined : schemas.filter(({ glob }) => glob.matches(namespace)));
     yield;
   }
-  if (ofNamespaces.every((asked) => asked?.length === 0)) return;
+  if (ofNamespaces.every((applicable) => applicable?.length === 0)) return;
   for (let position = 0; position < body.count; position++) {
-    const asked = ofNamespaces[body.namespaceIndexOf(position)];
-    if (asked?.length === 0) continue;
-    const reason = asked === undefined ? NAMELESS : firstViolation(body, position, asked);
+    const applicable = ofNamespaces[body.namespaceIndexOf(position)];
+    if (applicable?.length === 0) continue;
+    const reason = applicable === undefined ? NAMELESS : firstViolation(body, position, applicable);
     yield reason === undefined ? undefined : { position, reason };
   }
 }

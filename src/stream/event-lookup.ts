@@ -55,12 +55,12 @@ export class EventLookup {
   }
 
   /** Also returns undefined if the event was erased, unlike {@link locate}. */
-  async get(sought: Counter, turns: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
-    const event = await this.stored(sought, turns, last);
+  async get(sought: Counter, slices: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
+    const event = await this.stored(sought, slices, last);
     return event?.namespace === ERASED_NAMESPACE ? undefined : event;
   }
 
-  private async stored(sought: Counter, turns: TimeSlices, last: LastBatch): Promise<Event | undefined> {
+  private async stored(sought: Counter, slices: TimeSlices, last: LastBatch): Promise<Event | undefined> {
     if (this.isRemoved(sought)) return undefined;
     const { erasureIndex } = this.group.state.machine;
     // A batch that was read before an erasure may still hold its events.
@@ -72,10 +72,10 @@ export class EventLookup {
     const indexed =
       found !== undefined && found.index <= this.group.commitIndex && !this.isRemoved(sought) ? found : undefined;
     if (indexed?.copy !== undefined) return indexed.copy === 'erased' ? undefined : eventOfRow(indexed.copy);
-    if (!isCheap) await turns.reserve?.();
+    if (!isCheap) await slices.reserve?.();
     const batch = batchIn(cached ?? (await this.read(sought, indexed?.index)), sought);
     if (batch === undefined) return undefined;
-    last.opened = { batch, body: await runSliced(turns, openingStoredBatch(batch)), erasureIndex };
+    last.opened = { batch, body: await runSliced(slices, openingStoredBatch(batch)), erasureIndex };
     return eventOf(last, sought);
   }
 

@@ -10,7 +10,7 @@ import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 export interface KeyLookupOptions {
   readonly group: StreamGroup;
   readonly index: EventIndex;
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
 }
 
 /**
@@ -26,9 +26,9 @@ export class KeyLookup {
 
   /** Looks up the facts that the leader needs to decide on a keyed batch. A follower only forwards the key. */
   async claim(key: HashedKey, { body }: PackedBody): Promise<KeyClaim> {
-    const { group, turns } = this.options;
+    const { group, slices } = this.options;
     if (group.role !== 'leader') return { key, digest: 0, through: undefined, found: undefined };
-    const digest = await runSliced(turns, digesting(await runSliced(turns, openingBody(body))));
+    const digest = await runSliced(slices, digesting(await runSliced(slices, openingBody(body))));
     const through = group.state.appliedIndex;
     return { key, digest, through, found: await this.search(key.hash) };
   }
@@ -49,18 +49,18 @@ export class KeyLookup {
     index,
     firstCounter,
   }: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<{ namespaces: string[]; timeMs?: number }> {
-    const { group, turns } = this.options;
+    const { group, slices } = this.options;
     const read = async () => (index <= firstOf(group).index ? [] : await group.read(index, index, 1));
     const [record] = await retryIfOvertaken(group, read);
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
     if (record === undefined || batch === undefined) return { namespaces: [] };
-    const body = await runSliced(turns, openingStoredBatch(batch));
+    const body = await runSliced(slices, openingStoredBatch(batch));
     const namespaces = new Set(body.namespaces);
     for (const position of deadLettersIn(body)) {
       const { namespace, metadata } = eventIn(batch, body, position);
       namespaces.delete(namespace);
       namespaces.add(metadata?.get('dead-namespace') ?? namespace);
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
     }
     namespaces.delete(ERASED_NAMESPACE);
     return { namespaces: [...namespaces], timeMs: record.timeMs };
@@ -84,7 +84,7 @@ export class KeyLookup {
   }
 
   private async scan(hash: Uint8Array, from: LogIndex, to: LogIndex): Promise<KeyUse | undefined> {
-    const { group, turns } = this.options;
+    const { group, slices } = this.options;
     for (let next = from; next <= to; ) {
       const maxBytes = next === from ? 1 : LIMITS.readChunkBytes;
       for (const { kind, payload, index, term } of await group.read(next, to, maxBytes)) {
@@ -92,7 +92,7 @@ export class KeyLookup {
         if (key) return { index, term, ...key };
         next = logIndex(index + 1);
       }
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
     }
     return undefined;
   }

@@ -27,7 +27,7 @@ export interface ListenerDelivery {
   readonly dropped: number;
 }
 
-type Budget = Pick<StreamsBudget, 'turns' | 'listenerBuffer'>;
+type Budget = Pick<StreamsBudget, 'slices' | 'listenerBuffer'>;
 
 /** A subscriber to non-durable events, with its pending batches. */
 export class Listener {
@@ -68,7 +68,7 @@ export class Listener {
 
   /** Queues a batch if any of its events match the filter, and returns whether it did. */
   async offer(buffered: BufferedBatch): Promise<boolean> {
-    const selection = await runSliced(this.budget.turns, selecting(buffered.batch, this.filter));
+    const selection = await runSliced(this.budget.slices, selecting(buffered.batch, this.filter));
     if (selection === 'none') return false;
     this.waiting.set(buffered, positionsOf(selection, buffered.batch.header.count).length);
     buffered.listeners.add(this);
@@ -91,7 +91,7 @@ export class Listener {
     const [buffered] = this.waiting.keys();
     if (buffered === undefined) return { events: [], dropped };
     this.release(buffered);
-    return { events: await runSliced(this.budget.turns, selected(buffered.batch, this.filter)), dropped };
+    return { events: await runSliced(this.budget.slices, selected(buffered.batch, this.filter)), dropped };
   }
 
   private release(buffered: BufferedBatch): void {
@@ -108,7 +108,7 @@ export class Listener {
 export class Listeners {
   private readonly budget: Budget;
   private readonly listening = new Set<Listener>();
-  private readonly line = new ValidationQueue();
+  private readonly validationQueue = new ValidationQueue();
 
   constructor(budget: Budget) {
     this.budget = budget;
@@ -132,7 +132,7 @@ export class Listeners {
    */
   async deliver(batch: NonDurableBatch): Promise<boolean> {
     if (this.listening.size === 0) return false;
-    return await this.line.run(batch.body.body.byteLength, () => this.publishNext(asStoredBatch(batch)));
+    return await this.validationQueue.run(batch.body.body.byteLength, () => this.publishNext(asStoredBatch(batch)));
   }
 
   private async publishNext(batch: StoredBatch): Promise<boolean> {

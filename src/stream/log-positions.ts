@@ -29,7 +29,7 @@ export class LogPositions {
   }
 
   /** Records that the log is applied up to `index`. Called frequently. */
-  note(nowMs: number, index: LogIndex): void {
+  record(nowMs: number, index: LogIndex): void {
     if (index === this.latest) return;
     const keptMs = this.timesMs.at(-1) ?? Number.NEGATIVE_INFINITY;
     if (this.latestMs - keptMs >= LIMITS.logPositionMs) {

@@ -30,26 +30,26 @@ export interface NamespaceListing {
 export async function* listNamespaces(
   { first, index }: ListedLog,
   { namespaces, after, range }: NamespaceListing,
-  turns: TimeSlices,
+  slices: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
   const { log } = index;
   const { last: to = log.commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
   const from = Math.max(range?.first ?? 0, first.index + 1);
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
-    new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, turns });
+    new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, slices });
   const covered = (await index.query(to, (view) => view.countableThrough(first.firstCounter))) ?? 0;
   const indexed = {
     from: Math.max(from, await firstWhole({ first, index })),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
   };
-  if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }], after)], turns);
+  if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }], after)], slices);
   let listed = after;
   let fallback: NamespaceCursor | undefined;
   const next = async (): Promise<readonly NamespaceCount[]> => {
     if (fallback !== undefined) return await fallback.next();
     const rows = await index.query(indexed.to, (view) =>
-      view.countNamespaces({ namespaces, after: listed, turns }, indexed, first.firstCounter),
+      view.countNamespaces({ namespaces, after: listed, slices }, indexed, first.firstCounter),
     );
     if (rows === undefined || indexed.from <= log.begin.index) {
       fallback = tally([indexed], listed);
@@ -69,7 +69,7 @@ export async function* listNamespaces(
         after,
       ),
     ],
-    turns,
+    slices,
   );
 }
 
@@ -92,7 +92,7 @@ interface Place {
 }
 
 /** Merges the cursors into one row per namespace. The cursors may cover parts of the log in any order. */
-async function* merged(cursors: readonly NamespaceCursor[], turns: TimeSlices): AsyncGenerator<NamespaceCount> {
+async function* merged(cursors: readonly NamespaceCursor[], slices: TimeSlices): AsyncGenerator<NamespaceCount> {
   const places = new MinHeap<Place>((left, right) => Buffer.compare(left.row.name, right.row.name));
   const advance = async (cursor: NamespaceCursor, rows: readonly NamespaceCount[], at: number): Promise<void> => {
     const [current, position] = at < rows.length ? [rows, at] : [await cursor.next(), 0];
@@ -104,7 +104,7 @@ async function* merged(cursors: readonly NamespaceCursor[], turns: TimeSlices): 
   for (let place = places.pop(); place !== undefined; place = places.pop()) {
     if (merged !== undefined && Buffer.compare(merged.name, place.row.name) !== 0) {
       yield merged;
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
       merged = undefined;
     }
     merged = merged === undefined ? place.row : joined(merged, place.row);

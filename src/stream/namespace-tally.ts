@@ -11,8 +11,8 @@ interface TallyOptions {
   readonly afterCounter: Counter;
   readonly beforeCounter: number;
   /** The maximum number of names in memory. Default: `LIMITS.talliedNamespaces`. */
-  readonly most?: number;
-  readonly turns?: TimeSlices;
+  readonly max?: number;
+  readonly slices?: TimeSlices;
 }
 
 /**
@@ -35,23 +35,23 @@ export class RecordTally implements NamespaceCursor {
 
   async next(): Promise<readonly NamespaceCount[]> {
     if (this.ended) return [];
-    const { most = LIMITS.talliedNamespaces, turns = UNSLICED } = this.options;
-    const window = new Window(this.after, most);
+    const { max = LIMITS.talliedNamespaces, slices = UNSLICED } = this.options;
+    const window = new Window(this.after, max);
     for (const { from, to } of this.ranges) {
       for (let next = logIndex(from); next <= to; ) {
         const records = await this.log.read(next, logIndex(to), LIMITS.readChunkBytes);
         for (const record of records) {
           if (record.kind !== 'events') continue;
           for (const batch of batchesOf(record)) {
-            await runSliced(turns, this.counting(batch, window));
-            if (turns.isDue) await turns.next();
+            await runSliced(slices, this.counting(batch, window));
+            if (slices.isDue) await slices.next();
           }
         }
         next = advanced(next, logIndex(next + records.length), 'counting namespaces');
       }
     }
     this.ended = window.isWhole;
-    const counted = await runSliced(turns, window.ascending());
+    const counted = await runSliced(slices, window.ascending());
     this.after = Buffer.from(counted.at(-1)?.name ?? this.after);
     return counted;
   }
@@ -107,14 +107,14 @@ class Tally {
 class Window {
   isWhole = true;
   private readonly after: Buffer;
-  private readonly most: number;
+  private readonly max: number;
   private bytes = 0;
   private readonly tallies = new Map<string, Tally>();
   private readonly greatest = new MinHeap<Tally>((left, right) => Buffer.compare(right.name, left.name));
 
-  constructor(after: Buffer, most: number) {
+  constructor(after: Buffer, max: number) {
     this.after = after;
-    this.most = most;
+    this.max = max;
   }
 
   /** Returns undefined if the name is outside this window. */
@@ -128,7 +128,7 @@ class Window {
     this.tallies.set(text, tally);
     this.greatest.push(tally);
     this.bytes += 2 * name.byteLength + NAME_OVERHEAD_BYTES;
-    while (this.tallies.size > this.most || (this.bytes > LIMITS.talliedNamespaceBytes && this.tallies.size > 1))
+    while (this.tallies.size > this.max || (this.bytes > LIMITS.talliedNamespaceBytes && this.tallies.size > 1))
       this.dropGreatest();
     return this.tallies.has(text) ? tally : undefined;
   }

@@ -26,7 +26,7 @@ export interface StoredPurge {
   /** The index of the last erasure record whose data is completely purged, or 0. */
   readonly through: LogIndex;
   /** Reports an applied erasure record, so that repairs do not fetch its events again. */
-  noteErasure(index: LogIndex): void;
+  recordErasure(index: LogIndex): void;
   /**
    * Sets the listener for records that a peer may have purged. A purge passes those that it reads and that the previous
    * purge did not cover, and a repair those that it fetches. Both wait for the listener.
@@ -51,7 +51,7 @@ export interface RecordPurge extends Erased {
 
 /** Limits the resources of a node's purges. */
 export interface PurgePacing {
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
   /** Runs the work for one segment. A node runs only one such step at a time. */
   step(run: () => Promise<void>): Promise<void>;
   /** Waits in proportion to the bytes that were processed. Rejects with SHUTTING_DOWN if the replica has stopped. */

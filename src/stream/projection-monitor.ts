@@ -69,7 +69,7 @@ export class ProjectionMonitor {
   constructor(options: ProjectionMonitor['options'], index: EventIndex, projections: Projections) {
     const { group, budget } = options;
     this.options = options;
-    this.log = { group, index, slices: budget.turns, countingReads: budget.countingReads };
+    this.log = { group, index, slices: budget.slices, countingReads: budget.countingReads };
     this.projections = projections;
   }
 
@@ -155,7 +155,7 @@ export class ProjectionMonitor {
    * records that fact in the log, because it cannot be determined afterwards. One record covers everything up to the
    * next matching event.
    */
-  async noteIdle(firstKept: number): Promise<void> {
+  async recordIdle(firstKept: number): Promise<void> {
     if (!this.options.activeVersion.has(FEATURES.projectionTracking)) return;
     const note = async (projection: Projection): Promise<void> => {
       const { name, epoch, checkpoint, idle } = projection;

@@ -219,8 +219,8 @@ export class Retention {
         ? Math.min(LIMITS.retentionRetryMs, maxAgeMs)
         : this.state.appendedByMs(oldest) + maxAgeMs + 1 - reachedMs;
     // Clocks that disagree may converge soon, which makes the confirmed time jump forward.
-    const mostMs = time.verdict.kind === 'agreed' ? LIMITS.retentionAgeMs : LIMITS.retentionRetryMs;
-    this.nextCheckMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), mostMs);
+    const maxMs = time.verdict.kind === 'agreed' ? LIMITS.retentionAgeMs : LIMITS.retentionRetryMs;
+    this.nextCheckMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), maxMs);
   }
 }
 

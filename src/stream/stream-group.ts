@@ -51,7 +51,7 @@ export interface ScheduleObserver {
 /** The resources that all streams of a node share. */
 export interface StreamsBudget {
   /** Event loop time for consumer groups, conditions and schemas, whose cost depends on the data. */
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
   readonly index: IndexBudget;
   readonly groupMemory: GroupMemory;
   readonly webhookMemory: GroupMemory;

@@ -37,7 +37,7 @@ export class StreamHost {
   constructor(options: StreamHostOptions) {
     this.options = options;
     this.budget = {
-      turns: new TimeSlicer(options.clock),
+      slices: new TimeSlicer(options.clock),
       index: new IndexBudget(options.clock),
       groupMemory: new GroupMemory(),
       webhookMemory: new GroupMemory(),

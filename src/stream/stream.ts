@@ -95,13 +95,13 @@ export interface LoadOptions {
 export class Stream {
   readonly group: StreamGroup;
   /** Lets tail reads wait for new commits. */
-  readonly arrivals: CommitWaiters;
+  readonly commitWaiters: CommitWaiters;
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
   readonly projectionMonitor: ProjectionMonitor;
-  readonly erasures: Eraser;
+  readonly eraser: Eraser;
   /** @internal */
   readonly retention: Pick<Retention, 'preview'>;
   readonly purge: Pick<Purger, 'progress'>;
@@ -122,7 +122,7 @@ export class Stream {
 
   constructor(options: StreamOptions) {
     const { group, stored, clock, budget, streamObserver, onFatal, activeVersion } = options;
-    const { turns } = budget;
+    const { slices } = budget;
     this.group = group;
     this.options = options;
     this.startedMs = clock.nowMs();
@@ -135,21 +135,21 @@ export class Stream {
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
     this.projections = new Projections(options);
     this.projectionMonitor = new ProjectionMonitor(options, index, this.projections);
-    this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
-    this.keys = new KeyLookup({ group, index, turns });
-    this.checks = new EventChecks({ group, turns });
+    this.conditions = new ConditionLookup({ group, index, events: this.events, slices });
+    this.keys = new KeyLookup({ group, index, slices });
+    this.checks = new EventChecks({ group, slices });
     const consumers = new Consumers({ group, clock, budget, index, activeVersion }, (progress, batch) =>
       this.settle(progress, batch),
     );
     this.consumers = consumers;
-    const hidden = new HiddenEvents(group, stored.purge, turns, (counters) => consumers.erase(counters));
+    const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();
     const webhooks = new Webhooks(options, consumers);
     this.webhooks = webhooks;
     const subscribers = new Subscribers(group);
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
-    this.arrivals = new CommitWaiters(options);
+    this.commitWaiters = new CommitWaiters(options);
     const scheduler = new Scheduler(options, this, (schedule, body) =>
       this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command)),
     );
@@ -158,13 +158,13 @@ export class Stream {
       firstToKeep: (wanted) => scheduler.firstToKeep(wanted),
       oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
       removeBefore: async (begin) => {
-        await this.projectionMonitor.noteIdle(begin.firstCounter);
+        await this.projectionMonitor.recordIdle(begin.firstCounter);
         await consumers.removing(begin.firstCounter, () => group.execute(logBeginCommand(group.self, begin)));
       },
     });
     this.retention = retention;
-    const parts = { group, index, events: this.events, slices: turns, scheduler, consumers };
-    this.erasures = new Eraser({ observer: streamObserver?.erasure, ...parts });
+    const parts = { group, index, events: this.events, slices, scheduler, consumers };
+    this.eraser = new Eraser({ observer: streamObserver?.erasure, ...parts });
     const purger = new Purger(options, hidden, index);
     this.purge = purger;
     this.listen([purger, index, scheduler, retention, consumers, webhooks, subscribers]);
@@ -178,7 +178,7 @@ export class Stream {
     group.listen({
       turned: () => {
         const { appliedIndex, begin } = this.state;
-        this.positions.note(arrivalMs(clock), appliedIndex);
+        this.positions.record(arrivalMs(clock), appliedIndex);
         for (const part of parts) part.onTurn();
         if (begin.firstCounter > firstCounter) streamObserver?.removed(begin.firstCounter - firstCounter);
         ({ firstCounter } = begin);
@@ -258,7 +258,7 @@ export class Stream {
     const [record] = await retryIfOvertaken(this.group, read);
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
     if (batch?.header.flags !== DEAD_LETTERS_FLAG) return [];
-    return deadLettersIn(await runSliced(this.options.budget.turns, openingStoredBatch(batch)));
+    return deadLettersIn(await runSliced(this.options.budget.slices, openingStoredBatch(batch)));
   }
 
   /** Appends a batch that another node forwarded. It is not forwarded again. */
@@ -374,8 +374,8 @@ export class Stream {
   }
 
   /** @deprecated Use {@link search} and {@link namespaces}. */
-  byNamespace(turns: TimeSlices = UNSLICED): NamespaceReads {
-    return namespaceReadsOf(this, turns);
+  byNamespace(slices: TimeSlices = UNSLICED): NamespaceReads {
+    return namespaceReadsOf(this, slices);
   }
 
   /** Starts a search for the committed events of a query, or of some namespaces. */
@@ -399,11 +399,11 @@ export class Stream {
   }
 
   /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */
-  async *namespaces(listing: NamespaceListing, turns: TimeSlices = UNSLICED): AsyncGenerator<NamespaceCount> {
+  async *namespaces(listing: NamespaceListing, slices: TimeSlices = UNSLICED): AsyncGenerator<NamespaceCount> {
     for (let last = listing.after; ; ) {
       const { firstCounter } = this.first;
       try {
-        for await (const row of listNamespaces(this, { ...listing, after: last }, turns)) {
+        for await (const row of listNamespaces(this, { ...listing, after: last }, slices)) {
           last = Buffer.from(row.name).toString();
           if (last !== ERASED_NAMESPACE) yield row;
         }
@@ -418,9 +418,9 @@ export class Stream {
   descendants(
     ancestor: Ancestor,
     through: LogIndex,
-    turns: TimeSlices = UNSLICED,
+    slices: TimeSlices = UNSLICED,
   ): AsyncGenerator<readonly Descendant[], void, undefined> {
-    return descendantsOf(ancestor, through, this.index, turns);
+    return descendantsOf(ancestor, through, this.index, slices);
   }
 
   /** The copies of a consumer group's parked events that have counters in a range, in order. */

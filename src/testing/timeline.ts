@@ -5,10 +5,10 @@ import { SkippingClock } from './skipping-clock.js';
 import { isStable } from './stability.js';
 
 /** The cluster is idle after this many event loop iterations without disk or network activity. */
-const QUIET_TURNS = 8;
+const QUIET_ITERATIONS = 8;
 /** An application may produce continuously, so each wait for an idle cluster is limited. */
-const BUSY_TURNS = 1000;
-const BUSY_TURNS_IN_ELECTION = 40;
+const BUSY_ITERATIONS = 1000;
+const BUSY_ITERATIONS_IN_ELECTION = 40;
 /** The real time that handlers get to settle a delivery before the clock advances anyway. */
 const HANDLER_WAIT_MS = 500;
 /**
@@ -49,7 +49,7 @@ export class Timeline {
     const untilMs = performance.now() + STABLE_WAIT_MS;
     for (const { node } of network.hosts) node?.member?.links.redial();
     while (!this.isInterrupted) {
-      await this.quiet(BUSY_TURNS_IN_ELECTION);
+      await this.quiet(BUSY_ITERATIONS_IN_ELECTION);
       for (const { node } of network.hosts) if (node?.failure !== undefined) throw node.failure;
       if (isStable(network)) return;
       if (performance.now() > untilMs)
@@ -70,10 +70,10 @@ export class Timeline {
     for (let leftMs = ms; leftMs > 0 && !this.isInterrupted; ) {
       const { records } = this;
       if (records !== quiet.records) quiet = { records, steps: 0, ms: 0 };
-      const leastMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
+      const minMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
       // Under continuous load each step takes a long time, so double the step length.
       const loadMs = this.isBusy ? ms - leftMs : 0;
-      const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, leastMs, loadMs)));
+      const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, minMs, loadMs)));
       leftMs -= stepMs;
       quiet.ms += stepMs;
       streamClock.skip(stepMs);
@@ -87,21 +87,21 @@ export class Timeline {
 
   /** Resolves when the work in progress is done. That includes commit notices, which leaders send after a delay. */
   async idle(): Promise<void> {
-    await this.quiet(BUSY_TURNS);
+    await this.quiet(BUSY_ITERATIONS);
     for (let round = 0; round < COMMIT_ROUNDS && !this.isBusy && this.awaitsCommit; round++) {
       this.raftClock.skip(LIMITS.commitNoticeMs);
-      await this.quiet(BUSY_TURNS);
+      await this.quiet(BUSY_ITERATIONS);
     }
   }
 
-  private async quiet(turnsMax: number): Promise<void> {
+  private async quiet(iterationsMax: number): Promise<void> {
     let quiet = 0;
-    for (let turns = 0; quiet < QUIET_TURNS && turns < turnsMax; turns++) {
+    for (let iterations = 0; quiet < QUIET_ITERATIONS && iterations < iterationsMax; iterations++) {
       const before = this.activity;
       await nextTurn();
       quiet = this.activity === before ? quiet + 1 : 0;
     }
-    this.isBusy = quiet < QUIET_TURNS;
+    this.isBusy = quiet < QUIET_ITERATIONS;
   }
 
   /** Ends current and future waits. */

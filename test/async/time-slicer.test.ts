@@ -7,7 +7,7 @@ class Loop {
   now = 0;
   turn = 0;
   private planned: (() => void)[] = [];
-  readonly turns = new TimeSlicer({ nowMs: () => this.now, soon: (run) => this.planned.push(run) });
+  readonly slices = new TimeSlicer({ nowMs: () => this.now, soon: (run) => this.planned.push(run) });
 
   /** Runs one iteration: each callback scheduled before it, followed by its microtasks. */
   async run(): Promise<void> {
@@ -40,8 +40,8 @@ test('a single reader uses the full read budget of each event loop iteration, bu
   const loop = new Loop();
   const perTurn = new Map<number, number>();
   const onStep = (): void => void perTurn.set(loop.turn, (perTurn.get(loop.turn) ?? 0) + 0.25);
-  assert.equal(runSliced(loop.turns, work(loop, 5, onStep)), 'done', 'short work does not yield');
-  const long = Promise.resolve(runSliced(loop.turns, work(loop, 100, onStep)));
+  assert.equal(runSliced(loop.slices, work(loop, 5, onStep)), 'done', 'short work does not yield');
+  const long = Promise.resolve(runSliced(loop.slices, work(loop, 100, onStep)));
   let over = false;
   void long.then(() => {
     over = true;
@@ -63,8 +63,8 @@ test("many readers share each iteration's budget in round-robin time slices", as
       if (slices.at(-1) !== reader) slices.push(reader);
     };
     const start = async (): Promise<void> => {
-      if (loop.turns.isDue) await loop.turns.next();
-      await runSliced(loop.turns, work(loop, 8, onStep));
+      if (loop.slices.isDue) await loop.slices.next();
+      await runSliced(loop.slices, work(loop, 8, onStep));
       done.push(reader);
     };
     void start();
@@ -82,18 +82,18 @@ test("many readers share each iteration's budget in round-robin time slices", as
 test('a new reader queues behind waiting readers', async () => {
   const loop = new Loop();
   const order: string[] = [];
-  assert.equal(loop.turns.isDue, false);
+  assert.equal(loop.slices.isDue, false);
   loop.now += 20;
-  assert.equal(loop.turns.isDue, true);
-  void loop.turns.next().then(() => {
+  assert.equal(loop.slices.isDue, true);
+  void loop.slices.next().then(() => {
     order.push('first');
     loop.now += 20;
   });
-  void loop.turns.next().then(() => order.push('second'));
+  void loop.slices.next().then(() => order.push('second'));
   await loop.run();
   assert.deepEqual(order, ['first']);
-  assert.equal(loop.turns.isDue, true);
-  void loop.turns.next().then(() => order.push('third'));
+  assert.equal(loop.slices.isDue, true);
+  void loop.slices.next().then(() => order.push('third'));
   await loop.run();
   assert.deepEqual(order, ['first', 'second', 'third']);
 });

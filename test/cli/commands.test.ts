@@ -328,9 +328,9 @@ test('consume exits quietly when the reader closes the pipe', async () => {
 
 test('cluster status --json is an array with a row per member', async () => {
   const ofStreams = { streams: 12, ledStreams: 4, leaderlessStreams: 1, storedBytes: 5000 };
-  const figures = { term: 3, commitIndex: 9, lastIndex: 10, ...ofStreams };
+  const stats = { term: 3, commitIndex: 9, lastIndex: 10, ...ofStreams };
   node.nodes = [
-    { actorId: 1, address: node.address, role: 1, ...figures, reachable: true },
+    { actorId: 1, address: node.address, role: 1, ...stats, reachable: true },
     { actorId: 2, address: '127.0.0.1:9' },
   ];
   const result = await runCli(at('cluster', 'status', '--json'));
@@ -339,7 +339,7 @@ test('cluster status --json is an array with a row per member', async () => {
       actorId: 1,
       address: node.address,
       role: 'leader',
-      ...figures,
+      ...stats,
       lag: 0,
       reachable: true,
       drained: false,
@@ -349,7 +349,7 @@ test('cluster status --json is an array with a row per member', async () => {
       actorId: 2,
       address: '127.0.0.1:9',
       role: null,
-      ...Object.fromEntries(Object.keys(figures).map((figure) => [figure, 0])),
+      ...Object.fromEntries(Object.keys(stats).map((value) => [value, 0])),
       lag: 0,
       reachable: false,
       drained: false,

@@ -32,7 +32,7 @@ export async function fill({ storage }: StorageUnderTest): Promise<RecordChain> 
 /** Commits up to `index` and, like a replica, stores the state at every checkpoint that is due. */
 export async function commit(storage: Storage, chain: RecordChain, index: number): Promise<void> {
   const log = storage.group(GROUP);
-  log.noteCommitted(logIndex(index));
+  log.recordCommitIndex(logIndex(index));
   for (
     let due = log.checkpointDue(logIndex(0));
     due !== undefined && due <= index;

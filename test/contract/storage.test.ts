@@ -248,15 +248,15 @@ for (const implementation of STORAGES) {
       await assertFound(point);
     });
 
-    test('the index passed to noteCommitted survives reopening and never decreases', async (t) => {
+    test('the index passed to recordCommitIndex survives reopening and never decreases', async (t) => {
       let opened = await implementation.open(t);
       const chain = new RecordChain();
       await opened.storage.persist(append(chain.addMany(9)));
-      opened.storage.group(GROUP).noteCommitted(logIndex(5));
-      opened.storage.group(GROUP).noteCommitted(logIndex(4));
+      opened.storage.group(GROUP).recordCommitIndex(logIndex(5));
+      opened.storage.group(GROUP).recordCommitIndex(logIndex(4));
       opened = await opened.reopen();
       assert.equal(opened.storage.group(GROUP).recovered.commitIndex, 5);
-      opened.storage.group(GROUP).noteCommitted(logIndex(9));
+      opened.storage.group(GROUP).recordCommitIndex(logIndex(9));
       await opened.storage.persist(append(chain.addMany(1)));
       assert.equal((await opened.reopen()).storage.group(GROUP).recovered.commitIndex, 9);
     });

@@ -19,7 +19,7 @@ async function upload(memory: BodyMemory, principal = 'ann', piece = PIECE) {
     response: {} as ServerResponse,
     signal: gone.signal,
     memory,
-    turns: new TimeSlicer({ nowMs: () => 0, soon: (run) => setImmediate(run) }),
+    slices: new TimeSlicer({ nowMs: () => 0, soon: (run) => setImmediate(run) }),
   });
   body.principal = principal;
   const read = body.bytes().finally(() => body.close());

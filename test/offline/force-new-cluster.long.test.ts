@@ -49,7 +49,7 @@ async function stoppedNode(
   const chain = new RecordChain();
   for (let written = 0; written < RECORDS; written += 50)
     await node.storage.persist(append(chain.addMany(50, { term: 4, bytes: 200 })));
-  node.storage.group(GROUP).noteCommitted(chain.records[79]?.index ?? assert.fail());
+  node.storage.group(GROUP).recordCommitIndex(chain.records[79]?.index ?? assert.fail());
   await node.close();
   return dir;
 }

@@ -53,7 +53,7 @@ async function written(t: TestContext): Promise<{ dir: string; chain: RecordChai
   const chain = new RecordChain();
   for (let write = 0; write < 30; write++)
     await node.storage.persist(append(chain.addMany(2, { term: 1 + Math.floor(write / 5), bytes: 400 })));
-  node.storage.group(GROUP).noteCommitted(chain.tail.index);
+  node.storage.group(GROUP).recordCommitIndex(chain.tail.index);
   await node.close();
   // Startup creates the missing checkpoints for committed records.
   const again = await openNode(t, dir, SEGMENT_BYTES);

@@ -31,10 +31,10 @@ class Measured {
 
   /** Responds to the latest request after `roundTripMs`, from a clock that is `aheadMs` ahead. */
   answer(aheadMs: number, roundTripMs = 0): void {
-    const asked = present(this.questions.at(-1), 'a request was sent');
+    const pendingRequests = present(this.questions.at(-1), 'a request was sent');
     const utcMs = this.clock.utcMs() + roundTripMs / 2 + aheadMs;
     this.clock.stall(roundTripMs);
-    this.clocks.onResponse(PEER, asked, utcMs);
+    this.clocks.onResponse(PEER, pendingRequests, utcMs);
   }
 
   aheadMs(): number | undefined {
@@ -94,11 +94,11 @@ test('ignores unsolicited and duplicate responses, and drops a reading when its 
   const measured = new Measured();
   measured.clocks.onResponse(PEER, 1, 5);
   measured.clocks.onLink(PEER, 'open');
-  const [asked] = measured.questions;
-  measured.clocks.onResponse(PEER, (asked ?? 0) + 1, 5);
+  const [pendingRequests] = measured.questions;
+  measured.clocks.onResponse(PEER, (pendingRequests ?? 0) + 1, 5);
   assert.equal(measured.aheadMs(), undefined);
   measured.answer(0);
-  measured.clocks.onResponse(PEER, asked ?? 0, 5);
+  measured.clocks.onResponse(PEER, pendingRequests ?? 0, 5);
   assert.equal(measured.aheadMs(), 0);
   measured.clocks.onLink(PEER, 'closed');
   assert.equal(measured.aheadMs(), undefined);

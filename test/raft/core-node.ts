@@ -25,7 +25,7 @@ import {
   type TermStart,
 } from '../../src/raft/index.js';
 import { ServerState } from '../../src/raft/server-state.js';
-import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshots.js';
+import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshot-transfers.js';
 
 /** A log entry with human-readable data. */
 export interface LogEntry {

@@ -17,11 +17,11 @@ function workFor(ms: number): void {
 }
 
 test('runs slow work in order and yields to the event loop in between', async () => {
-  const pace = new CallScheduler();
+  const scheduler = new CallScheduler();
   const connection = {};
   const seen: string[] = [];
   for (const step of ['first', 'second', 'third']) {
-    pace.run(connection, () => {
+    scheduler.run(connection, () => {
       seen.push(step);
       workFor(LONG_MS);
     });
@@ -39,12 +39,12 @@ test('runs slow work in order and yields to the event loop in between', async ()
 });
 
 test('schedules connections round-robin, so a busy one does not starve another', async () => {
-  const pace = new CallScheduler();
+  const scheduler = new CallScheduler();
   const [busy, other] = [{}, {}];
   const seen: string[] = [];
-  pace.run(busy, () => workFor(LONG_MS));
-  for (let call = 0; call < 1000; call++) pace.run(busy, () => seen.push('busy'));
-  pace.run(other, () => seen.push('other'));
+  scheduler.run(busy, () => workFor(LONG_MS));
+  for (let call = 0; call < 1000; call++) scheduler.run(busy, () => seen.push('busy'));
+  scheduler.run(other, () => seen.push('other'));
   while (seen.length < 1001) await turn();
   assert.equal(seen.indexOf('other'), 1);
 });

@@ -78,15 +78,15 @@ test('a channel uses our resolver and passes the signal of an address to its soc
   const server = createServer().listen(0, '127.0.0.1');
   context.after(() => server.close());
   await once(server, 'listening');
-  const dialling = new Dialer();
-  const { target, options } = dialling.channelTo(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const dialer = new Dialer();
+  const { target, options } = dialer.channelTo(`127.0.0.1:${(server.address() as AddressInfo).port}`);
   const client = new Client(target, credentials.createInsecure(), { ...options, 'grpc.enable_http_proxy': 0 });
   context.after(() => client.close());
   client.getChannel().getConnectivityState(true);
   const [socket] = (await once(server, 'connection')) as [Socket];
   context.after(() => socket.destroy());
   socket.on('error', () => undefined).resume();
-  dialling.destroySockets();
+  dialer.destroySockets();
   await until('the socket is closed', () => socket.destroyed);
 });
 

@@ -41,7 +41,7 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
     dispatcher: singleNodeDispatcher(streams),
     clusterId: () => CLUSTER_ID,
     storage,
-    reading: new ReadResources(),
+    readResources: new ReadResources(),
   });
   const { signal } = new AbortController();
   const fate = trackPromise(backups.readLog(unrestricted('test'), { stream: '', ...request }, sink, signal));

@@ -24,7 +24,7 @@ test('counts rejected appends by error code, whichever step rejects them', async
     streams,
     dispatcher: singleNodeDispatcher(streams),
     metrics,
-    reading: new ReadResources(),
+    readResources: new ReadResources(),
     admission: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
   });
   const append = (namespace: string): Promise<unknown> =>

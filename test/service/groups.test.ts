@@ -41,7 +41,7 @@ class Node {
       streams,
       admission,
       dispatcher: singleNodeDispatcher(streams),
-      reading: new ReadResources(),
+      readResources: new ReadResources(),
     });
   }
 
@@ -295,7 +295,7 @@ test('a consumer on a follower gets NOT_LEADER when that replica is removed', as
       streams,
       admission,
       dispatcher,
-      reading: new ReadResources(),
+      readResources: new ReadResources(),
     }).consume(ANYBODY, {
       address: '',
       answer: () => undefined,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LIMITS, logIndex, unrestricted, VERSION_4, VERSION_5 } from '../../src/base/index.js';
 import { changedProjections, decodeProjectionChange, type Projection } from '../../src/machine/stream/index.js';
 import { type Feature, versionHas } from '../../src/operations/index.js';
-import { Leases } from '../../src/service/derived/projection-leases.js';
+import { ProjectionLeases } from '../../src/service/derived/projection-leases.js';
 import { Projections } from '../../src/stream/projections.js';
 
 const HOUR_MS = 3_600_000;
@@ -38,9 +38,9 @@ function leaderOf(isSecured = true) {
     group: { confirmReadIndex: async () => undefined },
   };
   const stored = (): Projection => machine.projections[0] ?? assert.fail();
-  const callBy = async (key: string): Promise<Leases> => {
+  const callBy = async (key: string): Promise<ProjectionLeases> => {
     const options = { view: () => ({ cluster }) as never, isSecured };
-    const leases = new Leases(stream as never, unrestricted(`API key ${key}`), options);
+    const leases = new ProjectionLeases(stream as never, unrestricted(`API key ${key}`), options);
     await leases.checkOwners([stored()]);
     return leases;
   };

@@ -68,7 +68,7 @@ export async function readWith(
   parts: ReadPart[] = [],
   /** Called for each part. Return a promise to simulate a slow reader. */
   onPart: () => Promise<void> | undefined = () => undefined,
-  reading = new ReadResources(),
+  readResources = new ReadResources(),
   whenOpen: () => Promise<void> | undefined = () => undefined,
 ): Promise<ReadResult> {
   const stop = new AbortController();
@@ -83,7 +83,7 @@ export async function readWith(
       },
       whenOpen,
     },
-    reader: new Reader(reading, stop.signal),
+    reader: new Reader(readResources, stop.signal),
     tails: new SharedTails(),
     onSent: () => undefined,
   });

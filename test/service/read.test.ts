@@ -344,16 +344,16 @@ test('a stalled reader releases its memory and still gets every event once', asy
   await Promise.all(
     asks.flatMap((ask) =>
       (['sent', 'to be sent'] as const).map(async (held) => {
-        const reading = new ReadResources();
+        const readResources = new ReadResources();
         let steps = 0;
         const pace = (): Promise<void> | undefined => {
           if (steps++ === 0 || steps > 4) return undefined;
           // A stalled reader must release its records, so the whole memory budget is available.
           return new Promise((resolve, reject) => {
             setTimeout(() => {
-              const all = reading.records.take(LIMITS.readRecordsBytes);
-              reading.records.release(LIMITS.readRecordsBytes);
-              const rest = reading.records.take(0);
+              const all = readResources.records.take(LIMITS.readRecordsBytes);
+              readResources.records.release(LIMITS.readRecordsBytes);
+              const rest = readResources.records.take(0);
               if (all === undefined && rest === undefined) resolve();
               else reject(new Error('a stalled reader holds records'));
             }, 2 * LIMITS.readStallMs);
@@ -361,7 +361,7 @@ test('a stalled reader releases its memory and still gets every event once', asy
         };
         const atOnce = (): undefined => undefined;
         const [onPart, whenOpen] = held === 'sent' ? [pace, atOnce] : [atOnce, pace];
-        const { counters } = await readWith(stream, ask, [], onPart, reading, whenOpen);
+        const { counters } = await readWith(stream, ask, [], onPart, readResources, whenOpen);
         const wanted = Array.from({ length: 37 }, (_, at) => at + 1).filter(
           (each) => ask.filter === undefined || (each > 1 && (each - 1) % 3 === 0),
         );

@@ -24,7 +24,7 @@ interface TailOptions {
  */
 async function tailedStream(context: TestContext) {
   const { cluster, stream } = await streamOf([], 2 ** 24);
-  const [tails, reading] = [new SharedTails(), new ReadResources()];
+  const [tails, readResources] = [new SharedTails(), new ReadResources()];
   const tail = ({ globs, scope, onEvents = () => undefined, whenOpen = () => undefined }: TailOptions = {}) => {
     const arrays: (readonly Event[])[] = [];
     const stop = new AbortController();
@@ -33,7 +33,7 @@ async function tailedStream(context: TestContext) {
       stream,
       tails,
       plan: planRead({ stream: '', consistency: 'local', tail: true, filter: { globs } }, stream, within),
-      reader: new Reader(reading, stop.signal),
+      reader: new Reader(readResources, stop.signal),
       sink: { send: (part) => (part.kind === 'events' && arrays.push(part.events) ? onEvents() : undefined), whenOpen },
       onSent: () => undefined,
     });

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { addFigures, type Figures, noFigures, type Outcome, STEPS_DEFAULT } from '../../src/sim/index.js';
+import { addStats, emptyStats, type Outcome, type SimulationStats, STEPS_DEFAULT } from '../../src/sim/index.js';
 import { scaled } from '../support/scale.js';
 
 const SEEDS = scaled(40, 300);
@@ -13,7 +13,7 @@ const TOLERANCE = scaled(0.25, 1);
 const COMMAND = fileURLToPath(new URL('../../cli/flotilla.cjs', import.meta.url));
 
 /** The minimum share of seeds in which each scenario must occur for the run to be meaningful. */
-const SHARES: Partial<Record<keyof Figures, number>> = {
+const SHARES: Partial<Record<keyof SimulationStats, number>> = {
   truncations: 0.3,
   memberChanges: 0.4,
   lostWrites: 0.2,
@@ -86,24 +86,24 @@ test(`${SEEDS} seeds of ${STEPS_DEFAULT} steps violate no invariant and cover al
     simulate(process * share + 1, (process + 1) * share),
   );
   const outcomes = (await Promise.all(ranges)).flat();
-  const total = noFigures();
-  for (const { figures } of outcomes) addFigures(total, figures);
+  const total = emptyStats();
+  for (const { stats } of outcomes) addStats(total, stats);
   const steps = outcomes.reduce((sum, outcome) => sum + outcome.steps, 0);
   context.diagnostic(
     `${steps} steps in ${Math.round((performance.now() - beginMs) / 1000)} s: ${JSON.stringify(total)}`,
   );
   assert.equal(outcomes.length, SEEDS);
   assert.ok(steps >= SEEDS * STEPS_DEFAULT);
-  const calm = outcomes.filter(({ figures }) => figures.elections < ELECTIONS_LEAST);
+  const calm = outcomes.filter(({ stats }) => stats.elections < ELECTIONS_LEAST);
   assert.ok(calm.length <= CALM_SEEDS_MAX, `vacuous: ${calm.length} seeds with hardly an election`);
   for (const { seed } of calm) {
     const [longer] = await simulate(seed, seed, 2 * STEPS_DEFAULT);
-    const elections = longer?.figures.elections ?? 0;
+    const elections = longer?.stats.elections ?? 0;
     assert.ok(elections >= ELECTIONS_LEAST, `vacuous: seed ${seed} with ${elections} elections`);
   }
   for (const [name, least] of Object.entries(SHARES)) {
-    const met = outcomes.filter(({ figures }) =>
-      Object.entries(figures).some(([figure, count]) => figure === name && count > 0),
+    const met = outcomes.filter(({ stats }) =>
+      Object.entries(stats).some(([figure, count]) => figure === name && count > 0),
     ).length;
     context.diagnostic(`${name} in ${Math.round((100 * met) / SEEDS)} % of the seeds`);
     assert.ok(met >= least * TOLERANCE * SEEDS, `vacuous: ${name} in ${met} of ${SEEDS} seeds`);

@@ -19,8 +19,8 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       started(stream) {
         const start = stream.search.bind(stream);
-        stream.search = (...asked) => {
-          const search = start(...asked);
+        stream.search = (...args) => {
+          const search = start(...args);
           const next = search.next.bind(search);
           search.next = async (from, to) =>
             from > stream.state.appliedIndex

@@ -4,10 +4,10 @@ import { runSeed, SimulationFailure } from '../../src/sim/index.js';
 
 test('the same seed always produces the same history', async () => {
   const options = { seed: 4711, steps: 3000 };
-  const { traceHash, figures } = await runSeed(options);
+  const { traceHash, stats } = await runSeed(options);
   const again = await runSeed(options);
   assert.equal(again.traceHash, traceHash);
-  assert.deepEqual(again.figures, figures);
+  assert.deepEqual(again.stats, stats);
   assert.notEqual((await runSeed({ ...options, seed: 4712 })).traceHash, traceHash);
 });
 

@@ -70,7 +70,7 @@ async function filled(t: TestContext): Promise<string> {
     });
     const chain = new RecordChain();
     for (let write = 0; write < 30; write++) await storage.persist(append(chain.addMany(2, { bytes: 400, events: 3 })));
-    log.noteCommitted(logIndex(60));
+    log.recordCommitIndex(logIndex(60));
   });
   return dataDir;
 }

@@ -92,7 +92,7 @@ class Pair {
       }
       case 'commit':
         this.committed = Math.max(this.committed, last - step.back);
-        this.node.storage.group(GROUP).noteCommitted(logIndex(this.committed));
+        this.node.storage.group(GROUP).recordCommitIndex(logIndex(this.committed));
         return;
       case 'read':
         if (last > 0) await this.read(1 + (step.from % last), step.maxBytes);

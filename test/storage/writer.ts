@@ -49,7 +49,7 @@ for (;;) {
   }
   if (random() < 0.1) {
     committed = logIndex(Math.max(committed, chain.tail.index - 30));
-    log.noteCommitted(committed);
+    log.recordCommitIndex(committed);
     // Let the process that reads stdout keep up.
     await setTimeout(0);
   }

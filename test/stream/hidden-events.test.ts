@@ -18,7 +18,7 @@ async function withErasures() {
   const record = present((await group.read(index, index, 1))[0], 'the batch is stored');
   for (const id of ['2.1', '4.1']) {
     const request = { selector: compileErasureSelector({ ids: [id] }), account: '', reason: '' };
-    await Promise.all([stream.erasures.erase(request), cluster.advance(100)]);
+    await Promise.all([stream.eraser.erase(request), cluster.advance(100)]);
   }
   const purged = (counters: number[], from = record) =>
     purgeRecord(from, { through: stream.state.erasureIndex, counters: CounterSet.of(counters) });
@@ -27,11 +27,11 @@ async function withErasures() {
 
 test('hiding events in a large batch takes many time slices, which concurrent reads share', async () => {
   const { group, record } = await withErasures();
-  let slices = 0;
-  const turns = { isDue: true, next: async () => void slices++ };
-  const redaction = present(await new HiddenEvents(group, undefined, turns, () => undefined).current(), 'hidden');
+  let yields = 0;
+  const slices = { isDue: true, next: async () => void yields++ };
+  const redaction = present(await new HiddenEvents(group, undefined, slices, () => undefined).current(), 'hidden');
   const [[one], [other]] = await Promise.all([redaction.apply([record]), redaction.apply([record])]);
-  assert.ok(one !== undefined && one === other && slices > 15, `${slices} slices`);
+  assert.ok(one !== undefined && one === other && yields > 15, `${yields} slices`);
   assert.equal(finish(findingBlanks(one)).join(' '), '2,2 4,4');
   assert.equal(group.cachedRecordOf(counter(1)), undefined);
 });

@@ -14,7 +14,7 @@ test('never overestimates the log index at a past time, even after discarding sa
       for (const { afterMs, records } of steps) {
         [atMs, index] = [atMs + afterMs, index + records];
         history.push({ atMs, index });
-        positions.note(atMs, logIndex(index));
+        positions.record(atMs, logIndex(index));
       }
       for (const soughtMs of [asked % (atMs + 1), atMs / 2, atMs, atMs + 1, ...history.map((place) => place.atMs)]) {
         const real = history.findLast((place) => place.atMs <= soughtMs)?.index ?? 0;
@@ -29,7 +29,7 @@ test('never overestimates the log index at a past time, even after discarding sa
 test('the error for a busy log is at most 100 ms plus half the age of the queried time', () => {
   const positions = new LogPositions(0, logIndex(0));
   const nowMs = 3_600_000;
-  for (let atMs = 1; atMs <= nowMs; atMs += 7) positions.note(atMs, logIndex(atMs));
+  for (let atMs = 1; atMs <= nowMs; atMs += 7) positions.record(atMs, logIndex(atMs));
   for (const agoMs of [200, 1000, 10_000, 60_000, 600_000]) {
     const behindMs = nowMs - agoMs - positions.at(nowMs - agoMs);
     assert.ok(behindMs >= 0 && behindMs <= LIMITS.logPositionMs + 0.5 * agoMs, `${behindMs} ms off ${agoMs} ms ago`);

@@ -94,9 +94,9 @@ test('waitCommitted resolves at the commit, and rejects if its signal is aborted
 
 test('a tail fails with NO_LEADER if its node has no leader for longer than an election takes', async () => {
   const cluster = await elected();
-  const { group, arrivals } = cluster.stream(2);
+  const { group, commitWaiters } = cluster.stream(2);
   const { signal } = new AbortController();
-  const next = (): PromiseState<void> => trackPromise(arrivals.reached(logIndex(group.commitIndex + 1), signal));
+  const next = (): PromiseState<void> => trackPromise(commitWaiters.reached(logIndex(group.commitIndex + 1), signal));
   const tail = next();
   cluster.cut(2);
   await cluster.advanceUntil('it has no leader', 3000, () => group.leader === undefined);
@@ -117,9 +117,9 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
 
 test('a tail fails with NO_LEADER if its node can receive from the leader but not send to it', async () => {
   const cluster = await elected();
-  const { group, arrivals } = cluster.stream(2);
+  const { group, commitWaiters } = cluster.stream(2);
   const next = (): PromiseState<void> =>
-    trackPromise(arrivals.reached(logIndex(group.commitIndex + 1), new AbortController().signal));
+    trackPromise(commitWaiters.reached(logIndex(group.commitIndex + 1), new AbortController().signal));
   const tail = next();
   group.onLink(actorId(1), 'closed');
   await cluster.advance(SETTINGS.electionTimeoutMs + 100);

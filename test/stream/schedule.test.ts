@@ -259,10 +259,10 @@ test('the backlog includes a scheduled event only once it is due', async () => {
   const { consumers, state } = harness.stream;
   await harness.run(consumers.change({ action: 'create', name: 'g', settings: GROUP_SETTINGS, position: 0 }));
   await harness.append(Array.from({ length: 900 }, (_, at) => ({ delayMs: at < 600 ? 1000 : HOUR_MS })));
-  const figures = () => harness.run(consumers.count(present(state.groups.get('g'), 'it was created'), 500));
-  assert.equal((await figures()).backlog, 0);
+  const stats = () => harness.run(consumers.count(present(state.groups.get('g'), 'it was created'), 500));
+  assert.equal((await stats()).backlog, 0);
   await harness.cluster.advance(1300);
-  const { backlog, backlogAgeMs } = await figures();
+  const { backlog, backlogAgeMs } = await stats();
   assert.deepEqual({ backlog, backlogAgeMs }, { backlog: 600, backlogAgeMs: 300 });
 });
 

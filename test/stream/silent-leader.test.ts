@@ -66,7 +66,7 @@ test('a read that the old leader did not confirm is retried as soon as there is 
 test('tails fail with NO_LEADER on a node that can receive from the new leader but not send to it', async () => {
   const cluster = await ledByNode1();
   const next = logIndex(cluster.stream(1).group.commitIndex + 1);
-  const tail = trackPromise(cluster.stream(1).arrivals.reached(next, new AbortController().signal));
+  const tail = trackPromise(cluster.stream(1).commitWaiters.reached(next, new AbortController().signal));
   cluster.loses = ({ from }) => from === 1;
   await cluster.advance(1.5 * electionTimeoutMs);
   assert.notEqual(cluster.stream(1).group.leader, 1);

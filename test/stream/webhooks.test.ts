@@ -210,7 +210,7 @@ test('an event that is erased while it waits for the rate limit is not sent', as
   const { target, cluster, answer, state } = await withWebhook({ order: 'none' }, { maxPerMinute: 20 });
   await answer(200);
   const selector = compileErasureSelector({ ids: ['2.1', '4.1'] });
-  await Promise.all([cluster.stream(1).erasures.erase({ selector, account: '', reason: '' }), cluster.advance(500)]);
+  await Promise.all([cluster.stream(1).eraser.erase({ selector, account: '', reason: '' }), cluster.advance(500)]);
   await cluster.advance(12_000);
   for (const sent of target.sent) sent.answer(200);
   await cluster.advance(500);

@@ -5,7 +5,7 @@ import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
 import { type ChangeOptions, Command, type CommandTarget } from './command.js';
 import { positionOf } from './history.js';
 import { HistoryReader } from './history-reader.js';
-import { Load, type Loaded } from './load.js';
+import { AggregateLoad, type Loaded } from './load.js';
 import { Fold, type Model } from './model.js';
 
 const checkChangeOptions = optionsCheck<ChangeOptions>({
@@ -47,7 +47,7 @@ export class Aggregate<State, Out, In> {
    * await cart.change(checkOut, { expectPosition: position });
    */
   async load(options: CallOptions = {}): Promise<Loaded<State>> {
-    return (await new Load(this.reader, signalOf(options)).read()) as Loaded<State>;
+    return (await new AggregateLoad(this.reader, signalOf(options)).read()) as Loaded<State>;
   }
 
   /**
@@ -69,7 +69,7 @@ export class Aggregate<State, Out, In> {
     signalOf(options, checkChangeOptions);
     const outcome = await new Command(this.target, [this.reader], ([state]) => decide(state as State), options).run();
     if (outcome === undefined) return undefined;
-    const only = () => outcome.loads()[0] as Load<State>;
+    const only = () => outcome.loads()[0] as AggregateLoad<State>;
     return changeReceipt(
       outcome.receipt,
       () => only().takeState(),

@@ -12,7 +12,7 @@ import type { EventForm } from '../typed/event-form.js';
 import { Contender } from './contention.js';
 import { isSame, positionOf } from './history.js';
 import type { HistoryReader, Reading } from './history-reader.js';
-import { Load } from './load.js';
+import { AggregateLoad } from './load.js';
 
 export interface CommandOptions extends CallOptions {
   /**
@@ -53,7 +53,7 @@ export type Decide<State, In> = (state: State) => readonly In[] | Promise<readon
 export interface Outcome {
   readonly receipt: Receipt;
   /** Returns the aggregates as of the receipt. Throws if they could not be read. */
-  readonly loads: () => readonly Load<unknown>[];
+  readonly loads: () => readonly AggregateLoad<unknown>[];
 }
 
 /** Append errors that mean that the stream has changed since the load. */
@@ -82,7 +82,7 @@ type Attempt =
  */
 export class Command<In> {
   private readonly target: CommandTarget<In>;
-  private readonly loads: readonly Load<unknown>[];
+  private readonly loads: readonly AggregateLoad<unknown>[];
   private readonly decide: Decide<unknown[], In>;
   private readonly options: ChangeOptions;
   private readonly delivery: Delivery | undefined;
@@ -100,7 +100,7 @@ export class Command<In> {
     if (delivery !== undefined && delivery.origin?.stream !== context.stream)
       throw invalidArgument(`delivery: must come from a consumer group of the stream "${context.stream}"`);
     this.target = target;
-    this.loads = readers.map((reader) => new Load(reader, options.signal));
+    this.loads = readers.map((reader) => new AggregateLoad(reader, options.signal));
     this.decide = decide;
     this.options = options;
     this.delivery = delivery;
@@ -266,11 +266,14 @@ export class Command<In> {
   }
 }
 
-function isOneMoment(loads: readonly Load<unknown>[]): boolean {
+function isOneMoment(loads: readonly AggregateLoad<unknown>[]): boolean {
   return new Set(loads.map(({ history }) => `${history.endId} ${history.erasureGeneration}`)).size === 1;
 }
 
 /** Returns whether any of the aggregates has changed. */
-async function refresh(loads: readonly Load<unknown>[], consistency: Reading['consistency']): Promise<boolean> {
+async function refresh(
+  loads: readonly AggregateLoad<unknown>[],
+  consistency: Reading['consistency'],
+): Promise<boolean> {
   return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
 }

@@ -29,7 +29,7 @@ function needsRead({ readsFirst, history }: CachedHistory): boolean {
 }
 
 /** One call's view of an aggregate. It holds the history, and never returns the same state object twice. */
-export class Load<State> {
+export class AggregateLoad<State> {
   /**
    * Where the history came from. `cache` was not checked with any node, and `local` was read without a quorum. Both may
    * be stale.

@@ -38,7 +38,7 @@ export function askOnce(
   signal: AbortSignal | undefined,
 ): Promise<void> | undefined {
   const { activeVersion } = context.pool;
-  return activeVersion.has(wanted) || activeVersion.wasAsked ? undefined : ask(context, signal);
+  return activeVersion.has(wanted) || activeVersion.wasRequested ? undefined : ask(context, signal);
 }
 
 async function ask(context: ClientContext, signal: AbortSignal | undefined): Promise<void> {
@@ -52,5 +52,5 @@ async function ask(context: ClientContext, signal: AbortSignal | undefined): Pro
     if (failure.code !== 'PERMISSION_DENIED' && failure.code !== 'UPGRADE_NEEDED' && !isUnknownMethod(failure))
       throw error;
   }
-  context.pool.activeVersion.wasAsked = true;
+  context.pool.activeVersion.wasRequested = true;
 }

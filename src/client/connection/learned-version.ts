@@ -10,7 +10,7 @@ export type VersionReport = Pick<proto.ListMembersResponse, 'activeVersion' | 'h
 /** The cluster's active version, as the clients of one connection pool have learned it from responses. */
 export class LearnedVersion extends ActiveVersion {
   /** Whether `askOnce` has had an answer, which may have been a refusal. */
-  wasAsked = false;
+  wasRequested = false;
 
   constructor() {
     super(UNKNOWN_VERSION);

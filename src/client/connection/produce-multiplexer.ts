@@ -26,7 +26,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
   private readonly opening = new Map<number, (failure?: FlotillaError) => void>();
   /** Commands that open and end calls. They precede waiting batches. */
   private readonly control: proto.ProduceCommand[] = [];
-  private readonly turns = new Set<SharedProduceCall>();
+  private readonly readyCalls = new Set<SharedProduceCall>();
   private readonly stallTimer: NodeJS.Timeout;
   /** The `written` callbacks of the batches in the message that is being written. */
   private writing: Map<number, () => void> | undefined;
@@ -87,7 +87,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
 
   enqueue(call: SharedProduceCall): void {
     if (!this.calls.has(call.id)) return;
-    this.turns.add(call);
+    this.readyCalls.add(call);
     this.scheduleFlush();
   }
 
@@ -133,7 +133,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
 
   private remove(call: SharedProduceCall): void {
     this.calls.delete(call.id);
-    this.turns.delete(call);
+    this.readyCalls.delete(call);
     this.busy.delete(call);
     this.writing?.delete(call.id);
     if (this.calls.size === 0) this.close();
@@ -145,15 +145,15 @@ export class ProduceMultiplexer implements ProduceCarrier {
 
   private flush(): void {
     this.writing = undefined;
-    if (this.state === 'closed' || this.control.length + this.turns.size === 0) return;
+    if (this.state === 'closed' || this.control.length + this.readyCalls.size === 0) return;
     const writing = new Map<number, () => void>();
     this.writing = writing;
     const commands = this.control.splice(0, LIMITS.multiplexCommands);
     let bytes = 0;
     // A call with more batches rejoins the set, and so is visited again after the others.
-    for (const call of this.turns) {
+    for (const call of this.readyCalls) {
       if (commands.length >= LIMITS.multiplexCommands || (bytes > 0 && bytes + call.nextBytes > MESSAGE_BYTES)) break;
-      this.turns.delete(call);
+      this.readyCalls.delete(call);
       const next = call.take();
       if (next === undefined) continue;
       commands.push({ callId: call.id, action: { $case: 'request', value: next.bytes } });
@@ -170,7 +170,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
 
   private reportStall(): void {
     if (this.writing === undefined) return;
-    for (const call of this.turns) call.stalled();
+    for (const call of this.readyCalls) call.stalled();
     // Start the response timeouts only if the message has several batches. A single large batch may just be slow to
     // upload.
     if (this.writing.size > 1) for (const written of this.writing.values()) written();

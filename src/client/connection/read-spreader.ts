@@ -86,13 +86,13 @@ export class ReadSpreader {
     const isLight = home.inFlight > 1 && runsOf(home) === 0;
     const warms = isLight && ++this.concurrentReads % WARMING_INTERVAL === 0;
     if (warms) this.replicas = [...this.replicas.slice(1), ...this.replicas.slice(0, 1)];
-    let leastRuns = runsOf(home) + Number(listing.isBusy || warms);
+    let minRuns = runsOf(home) + Number(listing.isBusy || warms);
     for (const replica of this.replicas) {
-      if (runsOf(replica) >= leastRuns) continue;
+      if (runsOf(replica) >= minRuns) continue;
       if (replica.state === 'unknown' && nowMs >= replica.avoidedUntilMs) probe(replica);
       if (replica.state !== 'usable') continue;
       best = replica;
-      leastRuns = runsOf(replica);
+      minRuns = runsOf(replica);
     }
     return best;
   }

@@ -50,7 +50,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     const isFirst = !this.hasBegun;
     this.hasBegun = true;
     if (this.target !== this.home) return next.catch((error) => this.replicaFailed(error, isFirst));
-    return this.asks && isFirst ? next.then((response) => this.noteTargets(response)) : next;
+    return this.asks && isFirst ? next.then((response) => this.recordTargets(response)) : next;
   }
 
   close(): void {
@@ -81,7 +81,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     );
   }
 
-  private noteTargets(response: Response): Response {
+  private recordTargets(response: Response): Response {
     if (response?.content?.$case === 'started')
       this.attempt.context.spreader.listed(this.home, response.content.value.targets, performance.now());
     return response;

@@ -138,8 +138,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   /** Returns the consumer group's settings and progress. */
   async info(options: CallOptions = {}): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
-    const asking = { signal: signalOf(options) };
-    return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, asking));
+    const callOptions = { signal: signalOf(options) };
+    return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, callOptions));
   }
 
   /**
@@ -198,8 +198,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   private async changePause(method: 'pauseGroup' | 'resumeGroup', options: CallOptions): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
-    const asking = { signal: signalOf(options) };
-    return infoOf(await callWithRetry(this.context, GROUP, method, request, asking));
+    const callOptions = { signal: signalOf(options) };
+    return infoOf(await callWithRetry(this.context, GROUP, method, request, callOptions));
   }
 
   /** Deletes the consumer group. Its consumers fail with NOT_FOUND. */

@@ -71,7 +71,7 @@ export class ConsumerSession {
   private readonly requests = new Map<string, PendingRequest>();
   private readonly batches = new Map<Verb, Batch>();
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
-  private watch: FailureDetector | undefined;
+  private failureDetector: FailureDetector | undefined;
   /**
    * The credit (number of events) that the leader has not used yet, and the credit that the worker wants it to have.
    */
@@ -96,7 +96,7 @@ export class ConsumerSession {
   }
 
   get wasBlocked(): boolean {
-    return this.watch?.wasBlocked ?? false;
+    return this.failureDetector?.wasBlocked ?? false;
   }
 
   /** Joins the consumer group and reports to `events` until the session ends. Resolves with the reason it ended. */
@@ -110,7 +110,7 @@ export class ConsumerSession {
     let reason = new FlotillaError('UNREACHABLE', `${connection.address} ended the consumer session`);
     try {
       await connected(connection, call, timeoutMs);
-      this.watch = new FailureDetector({
+      this.failureDetector = new FailureDetector({
         context,
         connection,
         probe: () => this.probe(),
@@ -244,7 +244,7 @@ export class ConsumerSession {
 
   private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
     const { response, incarnation, tracksLeases, followsChanges } = message;
-    this.watch?.recordResponse();
+    this.failureDetector?.recordResponse();
     if (response?.$case === 'joined') {
       const { ackTimeoutMs } = infoOf({ group: response.value });
       this.context.incarnation.observe(incarnation);
@@ -279,7 +279,7 @@ export class ConsumerSession {
   /** Applies the client's timeout. A node can respond to probes while a request waits for a stalled replica. */
   private expire(): void {
     const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
-    const cutoffMs = (this.watch?.runningMs ?? 0) - timeoutMs;
+    const cutoffMs = (this.failureDetector?.runningMs ?? 0) - timeoutMs;
     if (cutoffMs <= 0) return;
     const late = (): FlotillaError => responseTimeoutError(this.client.address, timeoutMs);
     if (this.state === 'joining') this.call.cancel(late());
@@ -334,14 +334,14 @@ export class ConsumerSession {
     if (this.state !== 'joined' && this.state !== 'stopping') return Promise.resolve({ failure: connectionLost() });
     const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
     return new Promise((resolve) => {
-      this.requests.set(value.requestId, { sentMs: this.watch?.runningMs ?? 0, resolve });
+      this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
       void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
     });
   }
 
   private close(cause: FlotillaError): void {
     this.state = 'closed';
-    this.watch?.stop();
+    this.failureDetector?.stop();
     for (const { resolve } of this.requests.values())
       resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', UNCONFIRMED, { cause }) });
     this.requests.clear();

@@ -45,14 +45,14 @@ export class Delivery<Out = Event, In = EventInput> {
   readonly attempt: number;
   /** True if a settlement was sent and has not been rejected. */
   isSettled = false;
-  private readonly answers: DeliveryActions;
+  private readonly actions: DeliveryActions;
   private readonly source: Event;
   private readonly form: EventForm<Out, In>;
   private decoded: Out | undefined;
 
   /** @internal */
-  constructor(answers: DeliveryActions, { attempt, event }: Delivered, form: EventForm<Out, In>) {
-    this.answers = answers;
+  constructor(actions: DeliveryActions, { attempt, event }: Delivered, form: EventForm<Out, In>) {
+    this.actions = actions;
     this.attempt = attempt;
     this.source = event;
     this.form = form;
@@ -72,12 +72,12 @@ export class Delivery<Out = Event, In = EventInput> {
    * await group.run(({ event, signal }) => fetch(url, { method: 'POST', body: event.data, signal }));
    */
   get signal(): AbortSignal {
-    return this.answers.signal;
+    return this.actions.signal;
   }
 
   /** Marks the event as processed, so it is not redelivered. Calling it again has no effect. */
   acknowledge(options?: CallOptions): Promise<void> {
-    return this.settle(() => this.answers.acknowledge(), options);
+    return this.settle(() => this.actions.acknowledge(), options);
   }
 
   /**
@@ -87,19 +87,19 @@ export class Delivery<Out = Event, In = EventInput> {
    * await delivery.retry({ afterMs: 5000 });
    */
   retry(options: RetryOptions = {}): Promise<void> {
-    return this.settle(() => this.answers.refuse(retryOf(options)), options, checkRetryOptions);
+    return this.settle(() => this.actions.refuse(retryOf(options)), options, checkRetryOptions);
   }
 
   /** Stops delivering the event and stores a copy with the reason under `/$parked/GROUP`. */
   park(reason: string, options?: CallOptions): Promise<void> {
-    return this.settle(() => this.answers.refuse({ parkedFor: String(reason) }), options);
+    return this.settle(() => this.actions.refuse({ parkedFor: String(reason) }), options);
   }
 
   /** Restarts the acknowledgement timeout. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
     throwIfAborted(signal);
-    await abortable(this.answers.extend(), signal, 'OUTCOME_UNKNOWN');
+    await abortable(this.actions.extend(), signal, 'OUTCOME_UNKNOWN');
   }
 
   /**
@@ -115,12 +115,12 @@ export class Delivery<Out = Event, In = EventInput> {
 
   /** @internal */
   respondEncoded(inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.settle(() => this.answers.respond(inputs, options), options, checkAppendOptions);
+    return this.settle(() => this.actions.respond(inputs, options), options, checkAppendOptions);
   }
 
   /** @internal */
   get origin(): { readonly stream: string; readonly eventId: string } {
-    return { stream: this.answers.stream, eventId: this.source.id };
+    return { stream: this.actions.stream, eventId: this.source.id };
   }
 
   private async settle<Result>(

@@ -25,7 +25,7 @@ const SLACK_MS = LIMITS.leaseGraceMs / 2;
  */
 export class JobQueue {
   private readonly options: JobQueueOptions;
-  private membership: ConsumerSession | undefined;
+  private session: ConsumerSession | undefined;
   private order: GroupOrder = 'namespace';
   private ordering = new Ordering();
   /** The queue needs no capacity of its own, because the credit that the worker grants limits its length. */
@@ -50,8 +50,8 @@ export class JobQueue {
     return this.running.size === 0;
   }
 
-  joined(membership: ConsumerSession): void {
-    this.membership = membership;
+  joined(session: ConsumerSession): void {
+    this.session = session;
     this.proceed();
   }
 
@@ -64,11 +64,11 @@ export class JobQueue {
     this.proceed();
   }
 
-  add(deliveries: readonly Delivered[], membership: ConsumerSession): void {
+  add(deliveries: readonly Delivered[], session: ConsumerSession): void {
     const nowMs = performance.now();
-    const confirmedMs = membership.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
-    const dueMs = nowMs + membership.ackTimeoutMs / 2;
-    for (const delivered of deliveries) this.waiting.push(new Job(delivered, membership, confirmedMs, dueMs));
+    const confirmedMs = session.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
+    const dueMs = nowMs + session.ackTimeoutMs / 2;
+    for (const delivered of deliveries) this.waiting.push(new Job(delivered, session, confirmedMs, dueMs));
     this.checkAt(dueMs);
     this.proceed();
   }
@@ -113,25 +113,25 @@ export class JobQueue {
       const job = this.waiting.peek();
       if (job === undefined) break;
       const nowMs = performance.now();
-      const { tracksLeases, ackTimeoutMs } = job.membership;
+      const { tracksLeases, ackTimeoutMs } = job.session;
       const slackMs = tracksLeases ? SLACK_MS : Math.min(SLACK_MS, 1 + ackTimeoutMs / 10);
-      if (nowMs - job.confirmedMs > slackMs) void this.renew(job.membership);
+      if (nowMs - job.confirmedMs > slackMs) void this.renew(job.session);
       else this.startNext(job, nowMs);
     }
     if (!this.isStopping)
-      this.membership?.want(concurrency + (this.isStalled ? 0 : prefetch) - this.running.size - this.waiting.length);
-    else if (this.membership?.tracksLeases === true) for (const job of this.takeUnstarted(() => true)) job.release();
+      this.session?.want(concurrency + (this.isStalled ? 0 : prefetch) - this.running.size - this.waiting.length);
+    else if (this.session?.tracksLeases === true) for (const job of this.takeUnstarted(() => true)) job.release();
   }
 
   private startNext(job: Job, nowMs: number): void {
     this.waiting.shift();
     if (this.busy.size > 0 && this.busy.has(this.keyOf(job))) {
-      if (job.membership.tracksLeases) job.dueMs = Math.min(job.dueMs, nowMs + BLOCKED_MS);
+      if (job.session.tracksLeases) job.dueMs = Math.min(job.dueMs, nowMs + BLOCKED_MS);
       this.blocked.push(job);
       this.checkAt(job.dueMs);
       return;
     }
-    job.dueMs = nowMs + job.membership.ackTimeoutMs;
+    job.dueMs = nowMs + job.session.ackTimeoutMs;
     if (!this.options.start(job)) return;
     this.running.add(job);
     this.countBusy(job, 1);
@@ -139,11 +139,11 @@ export class JobQueue {
   }
 
   /** Renews the leases of waiting jobs, so that a handler has its whole timeout even if it blocks the process. */
-  private async renew(membership: ConsumerSession): Promise<void> {
+  private async renew(session: ConsumerSession): Promise<void> {
     this.isRenewing = true;
     const jobs = this.waiting.drain();
     for (const job of jobs) this.waiting.push(job);
-    const [result] = jobs.map(({ delivered }) => membership.answer('hold', delivered.id));
+    const [result] = jobs.map(({ delivered }) => session.answer('hold', delivered.id));
     const failures = await result;
     this.takeUnstarted(({ delivered }) => failures?.has(delivered.id) === true);
     const nowMs = performance.now();
@@ -171,30 +171,30 @@ export class JobQueue {
   }
 
   private checkRunning(job: Job, nowMs: number): void {
-    const { membership, delivered } = job;
+    const { session, delivered } = job;
     if (job.lost !== undefined || job.answer === 'confirmed') return;
     if (job.answer === 'sent') job.dueMs = Math.max(job.dueMs, nowMs + SLACK_MS);
     if (nowMs < job.dueMs) {
-      if (!job.isStartReported && job.isOpen) void membership.answer('extend', delivered.id);
+      if (!job.isStartReported && job.isOpen) void session.answer('extend', delivered.id);
       job.isStartReported = true;
       this.checkAt(job.dueMs);
     } else if (nowMs - job.dueMs > SLACK_MS) {
       // Another handler may have blocked the process, so let the leader decide which event is charged an attempt.
       job.lose(leaseExpired());
     } else {
-      const error = `the handler did not finish within ${membership.ackTimeoutMs} ms`;
-      membership.refuse(delivered.id, { afterMs: 1, error }).catch(() => undefined);
+      const error = `the handler did not finish within ${session.ackTimeoutMs} ms`;
+      session.refuse(delivered.id, { afterMs: 1, error }).catch(() => undefined);
       job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; raise ackTimeoutMs or call extend()`));
     }
   }
 
   private keepsWaiting(job: Job, nowMs: number): boolean {
-    const { membership, delivered } = job;
+    const { session, delivered } = job;
     if (nowMs >= job.dueMs) {
       // A node of release 0.1.0b counts a released event as an attempt, so keep the event unless a handler hangs.
-      if (membership.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
-      void membership.answer('hold', delivered.id);
-      job.dueMs = nowMs + membership.ackTimeoutMs / 2;
+      if (session.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
+      void session.answer('hold', delivered.id);
+      job.dueMs = nowMs + session.ackTimeoutMs / 2;
     }
     this.checkAt(job.dueMs);
     return true;

@@ -8,7 +8,7 @@ import type { Delivered, DeliveryActions, Nack } from './delivery.js';
 /** A worker's record of one delivery, from its arrival until its handler returns. */
 export class Job implements DeliveryActions {
   readonly delivered: Delivered;
-  readonly membership: ConsumerSession;
+  readonly session: ConsumerSession;
   /** When the leader last confirmed the lease. */
   confirmedMs: number;
   /** When a running job times out, or a waiting one is released. */
@@ -21,9 +21,9 @@ export class Job implements DeliveryActions {
   private acknowledged: Promise<unknown> | undefined = undefined;
   private controller: AbortController | undefined = undefined;
 
-  constructor(delivered: Delivered, membership: ConsumerSession, confirmedMs: number, dueMs: number) {
+  constructor(delivered: Delivered, session: ConsumerSession, confirmedMs: number, dueMs: number) {
     this.delivered = delivered;
-    this.membership = membership;
+    this.session = session;
     this.confirmedMs = confirmedMs;
     this.dueMs = dueMs;
   }
@@ -36,7 +36,7 @@ export class Job implements DeliveryActions {
   }
 
   get stream(): string {
-    return this.membership.stream;
+    return this.session.stream;
   }
 
   get isOpen(): boolean {
@@ -50,7 +50,7 @@ export class Job implements DeliveryActions {
 
   /** Releases the event for redelivery without using up an attempt. */
   release(): void {
-    if (this.isOpen) void this.membership.answer('release', this.delivered.id);
+    if (this.isOpen) void this.session.answer('release', this.delivered.id);
   }
 
   /**
@@ -58,40 +58,40 @@ export class Job implements DeliveryActions {
    * false if that is not possible.
    */
   decline(): boolean {
-    if (!this.isOpen || !this.membership.followsChanges) return false;
+    if (!this.isOpen || !this.session.followsChanges) return false;
     this.answer = 'sent';
-    void this.membership.answer('decline', this.delivered.id);
+    void this.session.answer('decline', this.delivered.id);
     return true;
   }
 
   /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
   acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
     this.answer = 'sent';
-    return this.membership.answer('done', this.delivered.id);
+    return this.session.answer('done', this.delivered.id);
   }
 
   /** Repeated calls share one result. */
   async acknowledge(): Promise<void> {
     const { id } = this.delivered;
     const send = async (): Promise<void> => {
-      const failure = (await this.membership.answer('done', id)).get(id);
+      const failure = (await this.session.answer('done', id)).get(id);
       if (failure !== undefined) throw failure;
     };
     await (this.acknowledged ?? this.settle(send, true));
   }
 
   async refuse(refusal: Nack): Promise<void> {
-    await this.settle(() => this.membership.refuse(this.delivered.id, refusal), false);
+    await this.settle(() => this.session.refuse(this.delivered.id, refusal), false);
   }
 
   async respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return await this.settle(() => this.membership.respond(this.delivered, events, options), true);
+    return await this.settle(() => this.session.respond(this.delivered, events, options), true);
   }
 
   async extend(): Promise<void> {
     if (this.lost !== undefined) throw this.lost;
-    this.dueMs = performance.now() + this.membership.ackTimeoutMs;
-    await this.membership.extend(this.delivered.id);
+    this.dueMs = performance.now() + this.session.ackTimeoutMs;
+    await this.session.extend(this.delivered.id);
   }
 
   private settle<Result>(send: () => Promise<Result>, acknowledges: boolean): Promise<Result> {

@@ -47,7 +47,7 @@ export class Worker<Out, In> {
   private readonly stopping = new AbortController();
   /** Aborted when a stopping worker's handlers have finished or the stop timeout has expired. */
   private readonly drained = new AbortController();
-  private membership: ConsumerSession | undefined;
+  private session: ConsumerSession | undefined;
   /** The last session that a leader confirmed. */
   private joined: ConsumerSession | undefined;
   private acknowledging: Acknowledgements<Out, In> | undefined;
@@ -87,7 +87,7 @@ export class Worker<Out, In> {
     release();
     await this.drain();
     this.jobs.abandon();
-    await this.membership?.leave();
+    await this.session?.leave();
     await following;
     if (this.failure !== undefined) throw this.failure.error;
   }
@@ -95,7 +95,7 @@ export class Worker<Out, In> {
   private stop(failure?: { readonly error: unknown }): void {
     this.failure ??= failure;
     this.stopping.abort();
-    this.membership?.cancelCredit();
+    this.session?.cancelCredit();
     this.jobs.stop();
   }
 
@@ -116,33 +116,33 @@ export class Worker<Out, In> {
     let isRelayed = false;
     let incarnation = '';
     while (!signal.aborted) {
-      const membership = new ConsumerSession(context, retry.address);
-      this.membership = membership;
+      const session = new ConsumerSession(context, retry.address);
+      this.session = session;
       const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation, consumerName };
-      const failure = await membership.follow(join, retry.attemptTimeoutMs(), {
+      const failure = await session.follow(join, retry.attemptTimeoutMs(), {
         ordered: (settings) => this.jobs.ordered(settings),
         joined: (joined) => {
           incarnation = joined;
           silent.clear();
           retry.recordResponse();
           retry.progress();
-          this.joined = membership;
-          this.jobs.joined(membership);
+          this.joined = session;
+          this.jobs.joined(session);
         },
-        delivered: (deliveries) => this.jobs.add(deliveries, membership),
+        delivered: (deliveries) => this.jobs.add(deliveries, session),
         expired: (ids) => this.jobs.lose(leaseExpired(), new Set(ids)),
         closed: (reason) => this.jobs.lose(connectionLost(reason)),
       });
       if (signal.aborted) break;
       const { leader, code } = failure;
-      const asked = retry.address;
-      if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
+      const contacted = retry.address;
+      if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(contacted);
       // This node cannot relay more sessions, so the leader is tried again.
       if (code === 'TOO_MANY_REQUESTS') silent.clear();
-      retry.address = leader ?? asked;
+      retry.address = leader ?? contacted;
       await retry.failed(failure, { isEndless: true });
       isRelayed = leader !== undefined && silent.has(leader);
-      if (leader !== undefined) retry.address = isRelayed ? asked : leader;
+      if (leader !== undefined) retry.address = isRelayed ? contacted : leader;
     }
   }
 

@@ -35,12 +35,12 @@ import type { Sequencer } from './sequencer.js';
  */
 export class BatchSender implements ProduceLinkEvents {
   readonly pending: PendingBatches;
-  readonly numbering: Sequencer;
+  readonly sequencer: Sequencer;
   private readonly context: ClientContext;
   private readonly connection: ProducerConnection;
-  private readonly answers: ResponseTimer;
+  private readonly responseTimer: ResponseTimer;
   private readonly leaderHints = new LeaderHints();
-  private readonly pace: CongestionWindow;
+  private readonly congestionWindow: CongestionWindow;
   private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
@@ -53,24 +53,24 @@ export class BatchSender implements ProduceLinkEvents {
   /** Created by `close`, and resolved once every call has settled. */
   private closing: Deferred<void> | undefined;
 
-  constructor(context: ClientContext, callsPerBatch: number, numberingOf: (pending: PendingBatches) => Sequencer) {
+  constructor(context: ClientContext, callsPerBatch: number, sequencerOf: (pending: PendingBatches) => Sequencer) {
     this.context = context;
     this.pending = new PendingBatches({ callsPerBatch, onEmpty: () => this.emptied() });
-    this.numbering = numberingOf(this.pending);
-    const widest = this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
-    this.pace = new CongestionWindow(widest, context.timeoutMs);
+    this.sequencer = sequencerOf(this.pending);
+    const widest = this.sequencer.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
+    this.congestionWindow = new CongestionWindow(widest, context.timeoutMs);
     this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
     this.connection = new ProducerConnection({
       openLink: (address, timeoutMs) =>
-        RpcProduceLink.open(address, timeoutMs, context, this, !this.numbering.isOrdered),
+        RpcProduceLink.open(address, timeoutMs, context, this, !this.sequencer.isOrdered),
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
       onUnreachable: (error) => this.rejectAll(error),
       firstContact: context.pool.firstContact,
       ...context,
     });
-    this.answers = new ResponseTimer(
-      () => this.pace.overdueMs(this.connection.overdueMs, performance.now()),
+    this.responseTimer = new ResponseTimer(
+      () => this.congestionWindow.overdueMs(this.connection.overdueMs, performance.now()),
       () => this.overdue(),
     );
   }
@@ -98,7 +98,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.closing ??= deferred<void>();
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
-    this.answers.end();
+    this.responseTimer.end();
     this.connection.close();
   }
 
@@ -108,9 +108,9 @@ export class BatchSender implements ProduceLinkEvents {
     this.connection.succeeded({ wasSentBefore: batch.maybeProposed });
     this.leaderHints.acknowledged(link);
     this.lastError = undefined;
-    this.pace.acknowledged(batch.sentMs, performance.now());
+    this.congestionWindow.acknowledged(batch.sentMs, performance.now());
     if (receipt.isDuplicate) this.skip(batch, undefined);
-    else this.numbering.settle(batch, receipt.incarnation);
+    else this.sequencer.settle(batch, receipt.incarnation);
     this.pending.drop(batch);
     try {
       batch.acknowledge(receipt, this.pending.settled);
@@ -125,9 +125,9 @@ export class BatchSender implements ProduceLinkEvents {
     if (LEADERSHIP_LOST.has(error.code) && this.dropLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
-    this.pace.refused(error, performance.now());
-    const isOutOfTurn = OUT_OF_ORDER.has(error.code) && this.numbering.hasEarlier(batch);
-    if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
+    this.congestionWindow.refused(error, performance.now());
+    const isOutOfOrder = OUT_OF_ORDER.has(error.code) && this.sequencer.hasEarlier(batch);
+    if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfOrder)) {
       this.lastError = error;
       if (error.uncertain) this.markUncertain(batch, error);
       this.connection.leave(link, error);
@@ -143,26 +143,26 @@ export class BatchSender implements ProduceLinkEvents {
     const hasChanged = this.leaderHints.isChange(link, address);
     if (hasChanged && this.dropLateLeader(link)) return;
     this.leaderHints.record(link, { address, isThisNode });
-    if (!hasChanged) this.answers.extend();
+    if (!hasChanged) this.responseTimer.extend();
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node forwarded the batches in flight to the former leader, which may never respond.
-    this.answers.end();
-    this.answers.begin(LIMITS.clientFormerLeaderMs);
+    this.responseTimer.end();
+    this.responseTimer.begin(LIMITS.clientFormerLeaderMs);
   }
 
-  onEnd(link: ProduceLink, error: FlotillaError, answers = false): void {
+  onEnd(link: ProduceLink, error: FlotillaError, isResponsive = false): void {
     if (this.connection.current !== link) return;
-    this.answers.end();
+    this.responseTimer.end();
     this.lastError = error;
     const lost = this.pending.takeInFlight();
     if (isPermanentRejection(error)) this.onStreamRejected(lost, error);
     else this.onResponsesLost(lost, error);
-    this.connection.lost(link, error, answers);
+    this.connection.lost(link, error, isResponsive);
   }
 
   private answered(requestId: number): Batch | undefined {
     const batch = this.pending.answered(requestId);
-    this.answers.end();
+    this.responseTimer.end();
     // The next pump restarts the timer, once for all the responses in a message.
     this.wasAnswered = true;
     this.schedule();
@@ -173,7 +173,7 @@ export class BatchSender implements ProduceLinkEvents {
   private overdue(): void {
     const link = this.connection.current;
     if (link === undefined || this.pending.inFlightCount === 0 || this.switchToNewLeader(link)) return;
-    if (this.context.hosts.all.length === 1) this.answers.begin();
+    if (this.context.hosts.all.length === 1) this.responseTimer.begin();
     else this.dropLink(link, `has not answered for ${this.connection.overdueMs} ms`);
   }
 
@@ -194,7 +194,8 @@ export class BatchSender implements ProduceLinkEvents {
    * partitioned, because a leadership transfer is quick.
    */
   private dropLateLeader(link: ProduceLink): boolean {
-    if (!this.leaderHints.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
+    if (!this.leaderHints.isAtLeader(link) || !this.responseTimer.isLate || this.context.hosts.all.length === 1)
+      return false;
     this.dropLink(link, 'lost leadership before responding');
     return true;
   }
@@ -214,10 +215,10 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private pump(): void {
-    if (this.wasAnswered && this.pending.inFlightCount > 0) this.answers.begin();
+    if (this.wasAnswered && this.pending.inFlightCount > 0) this.responseTimer.begin();
     this.wasAnswered = false;
     const nowMs = performance.now();
-    const lateMs = this.connection.open === undefined ? 0 : nowMs + this.pace.marginMs(nowMs);
+    const lateMs = this.connection.open === undefined ? 0 : nowMs + this.congestionWindow.marginMs(nowMs);
     if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasAbandonedCalls = true;
     if (this.hasAbandonedCalls) this.dropAbandoned();
     if (this.connection.draining) {
@@ -226,7 +227,7 @@ export class BatchSender implements ProduceLinkEvents {
     }
     if (this.awaitsAnswers && this.pending.inFlightCount === 0) {
       this.awaitsAnswers = false;
-      this.numbering.closeGap((other) => this.unknown(other, 'the previous batch was rejected', this.lastError));
+      this.sequencer.closeGap((other) => this.unknown(other, 'the previous batch was rejected', this.lastError));
     }
     const link = this.connection.open;
     if (link === undefined) {
@@ -235,15 +236,15 @@ export class BatchSender implements ProduceLinkEvents {
     }
     if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
     while (!this.awaitsAnswers && this.pending.inFlightCount < this.windowLeft && link.endedWith === undefined) {
-      const batch = this.pending.sendNext(performance.now(), this.pace.answerMs, link.isCrowded);
+      const batch = this.pending.sendNext(performance.now(), this.congestionWindow.answerMs, link.isCrowded);
       if (batch === undefined) return;
       if (this.compression?.isOpen) batch.compress();
-      link.send(batch, this.numbering.stamp(batch), this.answers.begin);
+      link.send(batch, this.sequencer.stamp(batch), this.responseTimer.begin);
     }
   }
 
   private get windowLeft(): number {
-    return this.numbering.hasUnsettled ? 1 : this.pace.window(this.pending.firstSentMs, performance.now());
+    return this.sequencer.hasUnsettled ? 1 : this.congestionWindow.window(this.pending.firstSentMs, performance.now());
   }
 
   private connectingFailed(error: FlotillaError): void {
@@ -261,7 +262,7 @@ export class BatchSender implements ProduceLinkEvents {
 
   private markUncertain(batch: Batch, error: FlotillaError): void {
     batch.maybeProposed = true;
-    if (this.numbering.isNamed || !applyOnUnknown(this.context.deprecated ?? {}, this.pending, batch, error)) return;
+    if (this.sequencer.isNamed || !applyOnUnknown(this.context.deprecated ?? {}, this.pending, batch, error)) return;
     this.hasAbandonedCalls = true;
     this.schedule();
   }
@@ -276,17 +277,17 @@ export class BatchSender implements ProduceLinkEvents {
     if (only === undefined) this.rejectAll(error);
     else if (lost.length === 1) this.onBatchRejected(only, error);
     else {
-      this.pace.isolate();
+      this.congestionWindow.isolate();
       this.onResponsesLost(lost, error);
     }
   }
 
   /** Handles a batch rejected for its content or its sequence number. Returns true if the batch will be resent. */
   private onBatchRejected(batch: Batch, error: FlotillaError): boolean {
-    if (error.reason === 'INCARNATION_MISMATCH' && !this.numbering.isNamed) {
+    if (error.reason === 'INCARNATION_MISMATCH' && !this.sequencer.isNamed) {
       // All pending calls were meant for the old incarnation. Calls made after this error go to the new one.
       this.rejectAll(error);
-      this.numbering.resetIdentity();
+      this.sequencer.resetIdentity();
       return false;
     }
     if (batch.maybeProposed && !NEVER_APPENDED.has(error.code)) {
@@ -295,7 +296,7 @@ export class BatchSender implements ProduceLinkEvents {
       this.onAbandoned([batch]);
       return false;
     }
-    const { isNamed, isOrdered } = this.numbering;
+    const { isNamed, isOrdered } = this.sequencer;
     this.awaitsAnswers = isOrdered;
     if (error.reason === 'IDEMPOTENCY_KEY_REUSED') {
       this.skip(batch, error);
@@ -303,7 +304,7 @@ export class BatchSender implements ProduceLinkEvents {
       return false;
     }
     if (isNamed && error.code === 'SEQUENCE_REUSED') {
-      this.numbering.settle(batch, '');
+      this.sequencer.settle(batch, '');
       this.pending.reject(batch, error);
       return false;
     }
@@ -322,8 +323,8 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Releases the sequence number of a batch that was not appended. */
   private skip(batch: Batch, cause: FlotillaError | undefined): void {
-    this.awaitsAnswers = this.numbering.isOrdered;
-    this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', cause));
+    this.awaitsAnswers = this.sequencer.isOrdered;
+    this.sequencer.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', cause));
   }
 
   private abandonOnAbort(call: PendingCall, outcome: Promise<Receipt>, signal: AbortSignal): void {
@@ -360,13 +361,13 @@ export class BatchSender implements ProduceLinkEvents {
     const numbered = this.pending.numbered();
     for (const batch of numbered.filter((each) => !each.hasPendingCalls && !each.maybeProposed)) {
       this.pending.drop(batch);
-      this.awaitsAnswers = this.numbering.isOrdered;
-      this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was abandoned', this.lastError));
+      this.awaitsAnswers = this.sequencer.isOrdered;
+      this.sequencer.skip(batch, (other) => this.unknown(other, 'the previous batch was abandoned', this.lastError));
     }
     const open = this.pending.numbered();
     const lastWaited = open.findLastIndex(({ hasPendingCalls: isWaitedFor }) => isWaitedFor);
     const abandoned = open.filter(
-      ({ hasPendingCalls: isWaitedFor }, at) => !isWaitedFor && (this.numbering.isNamed || at > lastWaited),
+      ({ hasPendingCalls: isWaitedFor }, at) => !isWaitedFor && (this.sequencer.isNamed || at > lastWaited),
     );
     if (abandoned.length === 0) return;
     for (const batch of abandoned) this.pending.drop(batch);
@@ -378,8 +379,8 @@ export class BatchSender implements ProduceLinkEvents {
    * rejected.
    */
   private onAbandoned(batches: readonly Batch[]): void {
-    if (!this.numbering.isNamed) {
-      this.numbering.abandon(batches);
+    if (!this.sequencer.isNamed) {
+      this.sequencer.abandon(batches);
       return;
     }
     const open = this.pending.numbered();
@@ -391,7 +392,7 @@ export class BatchSender implements ProduceLinkEvents {
             'this batch was not sent because the outcome of the previous batch is unknown; resolve that one first',
           ),
     );
-    this.numbering.abandon([...batches, ...open]);
+    this.sequencer.abandon([...batches, ...open]);
   }
 
   private rejectAll(error: FlotillaError): void {
@@ -399,7 +400,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.pending.rejectAll((batch) =>
       batch?.maybeProposed === true ? this.unknown(batch, error.message, error) : error,
     );
-    this.numbering.abandon(open);
+    this.sequencer.abandon(open);
   }
 
   private timeOut(batch: Batch | undefined): FlotillaError {
@@ -415,7 +416,7 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private unknown(batch: Batch, why: string, cause: unknown): FlotillaError {
-    return unknownOutcome(batch, this.numbering.isNamed, why, cause);
+    return unknownOutcome(batch, this.sequencer.isNamed, why, cause);
   }
 
   private emptied(): void {

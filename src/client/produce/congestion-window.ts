@@ -47,7 +47,7 @@ export class CongestionWindow {
   acknowledged(sentMs: number, nowMs: number): void {
     const tookMs = nowMs - sentMs;
     this.acknowledgedMs = nowMs;
-    this.note(tookMs, nowMs);
+    this.record(tookMs, nowMs);
     if (tookMs > Math.min(LIMITS.appendDelayMs, this.timeoutMs / 8)) this.narrowTo(0.75 * this.batches);
     else if (this.isCongested) this.batches = Math.min(this.widest, this.batches + this.widest / 16 / this.batches);
     else this.batches = this.widest;
@@ -57,7 +57,7 @@ export class CongestionWindow {
   refused({ reason }: FlotillaError, nowMs: number): void {
     // Rate limit errors have the same code as overload, but do not indicate that the node is slow.
     if (reason !== 'APPEND_OVERLOAD') return;
-    this.note(LIMITS.appendDelayMs, nowMs);
+    this.record(LIMITS.appendDelayMs, nowMs);
     this.narrowTo(1);
   }
 
@@ -71,7 +71,7 @@ export class CongestionWindow {
     this.isCongested = true;
   }
 
-  private note(tookMs: number, atMs: number): void {
+  private record(tookMs: number, atMs: number): void {
     if (tookMs > this.peakMs(atMs)) this.peak = { tookMs, atMs };
   }
 

@@ -187,14 +187,14 @@ export class ProducerConnection {
     this.state = { ...this.state, next: undefined };
   }
 
-  /** Handles the loss of the current link. `answers` is true if its node is still responsive. */
-  lost(link: ProduceLink, error: FlotillaError, answers = false): void {
+  /** Handles the loss of the current link. `isResponsive` is true if its node is still responsive. */
+  lost(link: ProduceLink, error: FlotillaError, isResponsive = false): void {
     if (error.code === 'FOREIGN_NODE') this.onForeignNode(error);
     if (error.leader !== undefined) this.dropNext(error.leader);
     const next = this.state.name === 'draining' ? this.state.next : undefined;
-    this.chooseHost(link.address, error, answers);
+    this.chooseHost(link.address, error, isResponsive);
     // An unresponsive follower may have been waiting for its leader, so do not try that leader next.
-    if (!answers && this.leader !== undefined) this.options.hosts.failed(this.leader);
+    if (!isResponsive && this.leader !== undefined) this.options.hosts.failed(this.leader);
     if (next !== undefined && next.endedWith === undefined) this.take(next);
     else this.pause(this.pauseAfter(link, error));
   }
@@ -328,9 +328,9 @@ export class ProducerConnection {
   }
 
   /**
-   * Picks the host to try after a failure. `answers` is true if the node is responsive and only rejected the request.
+   * Picks the host to try after a failure. `isResponsive` is true if the node is responsive and only rejected the request.
    */
-  private chooseHost(address: string, error: FlotillaError, answers: boolean): void {
+  private chooseHost(address: string, error: FlotillaError, isResponsive: boolean): void {
     const { hosts, followLeader } = this.options;
     // The error may name the same node as the leader. After an unknown outcome, that node is a follower that lost its
     // leader's response and may itself be the new leader. Otherwise it is a leader that is transferring leadership.
@@ -339,7 +339,7 @@ export class ProducerConnection {
     // Another node may have a free connection, and can forward to the leader over its peer link.
     if (error.reason === 'CONNECTION_LIMIT') this.avoid(address);
     else if (error.code === 'TOO_MANY_REQUESTS') return;
-    if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
+    if (isResponsive && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);
   }
 

@@ -49,7 +49,7 @@ export class Producer implements AsyncDisposable {
 
   /** The sequence number of a named producer's last confirmed batch, or 0 before the first. Each call is one batch. */
   get lastSequence(): number {
-    return this.sender.numbering.lastSettled;
+    return this.sender.sequencer.lastSettled;
   }
 
   /**
@@ -145,7 +145,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private send(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
-    const { isNamed } = this.sender.numbering;
+    const { isNamed } = this.sender.sequencer;
     const bytes = checkCallSize(events);
     const sender = terms === NO_TERMS || isNamed ? this.sender : this.conditionalSender();
     const hasKey = terms.idempotencyKey !== '';

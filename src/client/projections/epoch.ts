@@ -8,7 +8,7 @@ import { traceBatch } from '../tracing/process-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import { ApplicationCalls } from './application-calls.js';
 import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
-import { type Batch, Feed } from './feed.js';
+import { type Batch, ProjectionFeed } from './feed.js';
 import type { Lease } from './lease.js';
 import { acceptsGap, counterOf, findEvent, positionBefore } from './projection-info.js';
 import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
@@ -50,7 +50,7 @@ export class Epoch<Out, Transaction> {
   private readonly lease: Lease;
   private readonly calls: ApplicationCalls;
   private readonly checkpoints: Checkpoints<Transaction>;
-  private feed: Feed | undefined;
+  private feed: ProjectionFeed | undefined;
   private position = '';
   private isVerifyDue = false;
 
@@ -145,7 +145,7 @@ export class Epoch<Out, Transaction> {
     // A failure is cleared only when the checkpoint passes the failed event, which may no longer be delivered. So let
     // the checkpoint advance to the end of the stream.
     const reportsEnd = !this.mayGrow || status.details?.failure !== undefined;
-    const feed = new Feed(definition.context, { status, position, batchSize, reportsEnd });
+    const feed = new ProjectionFeed(definition.context, { status, position, batchSize, reportsEnd });
     this.feed = feed;
     const start = await feed.started();
     if (start === undefined) return;

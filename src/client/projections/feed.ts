@@ -62,7 +62,7 @@ class PositionedTail extends EventRead {
 }
 
 /** Reads ahead while the handler works, so that batches grow when events arrive faster than they are committed. */
-export class Feed {
+export class ProjectionFeed {
   private readonly batchSize: number;
   private readonly stop = new AbortController();
   private readonly tail: PositionedTail;

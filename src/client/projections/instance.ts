@@ -174,8 +174,8 @@ export class Instance<Out, Transaction> {
     const request = { stream: context.stream, name, filter, create, instance, leaseMs, growFilter, joinedGeneration };
     const skipsVersionCheck = growFilter ? isCurrent : !create;
     // Repeating the call only starts another epoch, so it is retried like a read.
-    const asking = { isRead: true, skipsVersionCheck, signal: this.abandon.signal };
-    return statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, asking));
+    const callOptions = { isRead: true, skipsVersionCheck, signal: this.abandon.signal };
+    return statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, callOptions));
   }
 
   private async lead(lease: Lease): Promise<void> {

@@ -138,8 +138,8 @@ export class Lease {
     const request = { stream: context.stream, name, instance, epoch, commit, release, ...reports };
     try {
       // Time out and fail over as quickly as a read, before the lease expires.
-      const asking = { isRead: true, skipsVersionCheck: true, signal: this.closed.signal };
-      const status = statusOf(await callWithRetry(context, PROJECTION, 'updateProjection', request, asking));
+      const callOptions = { isRead: true, skipsVersionCheck: true, signal: this.closed.signal };
+      const status = statusOf(await callWithRetry(context, PROJECTION, 'updateProjection', request, callOptions));
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
       if (status.epoch !== epoch || status.instance !== instance || isRefused)
         throw new Superseded(`this instance of projection "${name}" is no longer active`);

@@ -81,9 +81,9 @@ export async function getStatus(
   signal?: AbortSignal,
   waitFor = '',
 ): Promise<Status> {
-  const asking = { skipsVersionCheck: waitFor !== '', signal };
+  const callOptions = { skipsVersionCheck: waitFor !== '', signal };
   return statusOf(
-    await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, asking),
+    await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, callOptions),
   );
 }
 
@@ -187,13 +187,13 @@ async function estimateHealth(
 
 export async function projectionsOf(context: ClientContext, options: CallOptions): Promise<ProjectionInfo[]> {
   const signal = signalOf(options);
-  const asking = { signal };
+  const callOptions = { signal };
   const { projections } = await callWithRetry(
     context,
     PROJECTION,
     'listProjections',
     { stream: context.stream },
-    asking,
+    callOptions,
   );
   const infos: ProjectionInfo[] = [];
   for (const projection of projections) infos.push(await infoOf(context, statusOf({ projection }), signal));

@@ -111,8 +111,8 @@ export class Projection<Out = Event> {
   async skip(id?: string, options: CallOptions = {}): Promise<string> {
     const { context, name } = this.definition;
     const request = { stream: context.stream, name, eventId: id === undefined ? '' : fullId(id) };
-    const asking = { signal: signalOf(options) };
-    return (await callWithRetry(context, PROJECTION, 'skipProjectionEvent', request, asking)).eventId;
+    const callOptions = { signal: signalOf(options) };
+    return (await callWithRetry(context, PROJECTION, 'skipProjectionEvent', request, callOptions)).eventId;
   }
 
   /**
@@ -123,9 +123,15 @@ export class Projection<Out = Event> {
    */
   async setFilter(options: CallOptions = {}): Promise<void> {
     const { context, name, filter } = this.definition;
-    const asking = { signal: signalOf(options) };
+    const callOptions = { signal: signalOf(options) };
     if (filter === undefined) throw invalidArgument('setFilter: pass a filter to projection() first');
-    await callWithRetry(context, PROJECTION, 'setProjectionFilter', { stream: context.stream, name, filter }, asking);
+    await callWithRetry(
+      context,
+      PROJECTION,
+      'setProjectionFilter',
+      { stream: context.stream, name, filter },
+      callOptions,
+    );
   }
 
   /** Returns the state, the lag and the last failure. Rejects with NOT_FOUND before the first run. */
@@ -138,8 +144,8 @@ export class Projection<Out = Event> {
   /** Deletes the projection from Flotilla and ends its instances. The read model is not changed. */
   async delete(options: CallOptions = {}): Promise<void> {
     const { context, name } = this.definition;
-    const asking = { signal: signalOf(options) };
-    await callWithRetry(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, asking);
+    const callOptions = { signal: signalOf(options) };
+    await callWithRetry(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, callOptions);
   }
 
   private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {

@@ -47,13 +47,15 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   private hasCurrentState = false;
 
   constructor({ stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>, options: ReadOptions) {
-    const asked = requestOf(stream, options);
+    const requested = requestOf(stream, options);
     this.options = options;
     this.onReconnect = options.onReconnect;
     this.signal = options.signal;
     this.pin = incarnation;
-    const namesEvents = [asked.startAfter, asked.startAt, asked.endBefore, asked.endAt].some((id) => id !== '');
-    this.initialRequest = namesEvents ? { ...asked, incarnation: incarnation.first } : asked;
+    const namesEvents = [requested.startAfter, requested.startAt, requested.endBefore, requested.endAt].some(
+      (id) => id !== '',
+    );
+    this.initialRequest = namesEvents ? { ...requested, incarnation: incarnation.first } : requested;
     const { backwards, startAfter, startAt, limit } = this.initialRequest;
     const after = startAfter === '' ? undefined : parseEventId(startAfter, 'startAfter').counter;
     this.lastCounter = backwards ? undefined : after;
@@ -71,23 +73,24 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** Returns the initial request, adjusted to resume after the events already delivered. */
   request(): proto.ReadRequest {
-    const { initialRequest: asked, lastId, endId, incarnation } = this;
-    if (!this.hasStarted) return asked;
+    const { initialRequest: requested, lastId, endId, incarnation } = this;
+    if (!this.hasStarted) return requested;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
-    const request = { ...asked, limit, incarnation, latest: asked.latest && !this.hasCurrentState };
+    const request = { ...requested, limit, incarnation, latest: requested.latest && !this.hasCurrentState };
     // Keep the original end. With a later end, a namespace that has changed in the meantime would be missing from the
     // result.
-    if (request.latest && !asked.tail) request.endAt ||= endId;
+    if (request.latest && !requested.tail) request.endAt ||= endId;
     this.isBounded = this.lacksLast;
     if (this.isFloorRemoved) Object.assign(request, { startAfter: '', startAt: '' });
-    if (lastId !== '' && asked.backwards)
-      return { ...request, endBefore: lastId, endAt: asked.latest ? request.endAt : '' };
+    if (lastId !== '' && requested.backwards)
+      return { ...request, endBefore: lastId, endAt: requested.latest ? request.endAt : '' };
     if (lastId !== '') return { ...request, startAfter: lastId, startAt: '', last: 0, fromNow: false };
     // The stream was empty, so everything in it is new.
-    if (asked.tail && endId === '') return { ...request, last: 0, fromNow: false };
+    if (requested.tail && endId === '') return { ...request, last: 0, fromNow: false };
     if (this.isBounded) return { ...request, endAt: endId, tail: false, nonDurable: false };
     // Count from the originally reported end, even if the new node has more events by now.
-    const isFromTheEnd = (asked.backwards || asked.last > 0) && asked.endBefore === '' && asked.endAt === '';
+    const isFromTheEnd =
+      (requested.backwards || requested.last > 0) && requested.endBefore === '' && requested.endAt === '';
     return isFromTheEnd && Number.isFinite(this.endCounter) ? { ...request, endAt: endId } : request;
   }
 

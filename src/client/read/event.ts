@@ -288,7 +288,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
   next(): Promise<IteratorResult<Event, undefined>> {
     const value = this.refilling === undefined ? this.batch[this.position] : undefined;
     // Check the clock only every 64 events, because reading it costs as much as delivering an event.
-    if (value !== undefined && (++this.deliveredCount % 64 !== 0 || !this.isTurnDue)) {
+    if (value !== undefined && (++this.deliveredCount % 64 !== 0 || !this.isYieldDue)) {
       this.position++;
       return Promise.resolve({ done: false, value });
     }
@@ -307,13 +307,13 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
     return { done: true, value: undefined };
   }
 
-  private get isTurnDue(): boolean {
+  private get isYieldDue(): boolean {
     return performance.now() - this.turnedMs > LOOP_HOLD_MS;
   }
 
   private async refill(before: Promise<unknown> | undefined): Promise<IteratorResult<Event, undefined>> {
     await before;
-    if (this.isTurnDue) {
+    if (this.isYieldDue) {
       await turn();
       this.turnedMs = performance.now();
     }

@@ -7,15 +7,15 @@ import type { ResponseQueue } from './response-queue.js';
 export class CreditedCall implements ResponseStream<proto.ReadResponse> {
   readonly id: number;
   readonly controller: AbortController;
-  private readonly answers: ResponseQueue<proto.CallAnswer>;
+  private readonly responseQueue: ResponseQueue<proto.CallAnswer>;
   private creditBytes = 0;
   private credited: Promise<void> | undefined;
   private wake: (() => void) | undefined;
   private cancellation: Promise<never> | undefined;
 
-  constructor(id: number, answers: ResponseQueue<proto.CallAnswer>, controller: AbortController) {
+  constructor(id: number, responseQueue: ResponseQueue<proto.CallAnswer>, controller: AbortController) {
     this.id = id;
-    this.answers = answers;
+    this.responseQueue = responseQueue;
     this.controller = controller;
   }
 
@@ -25,12 +25,12 @@ export class CreditedCall implements ResponseStream<proto.ReadResponse> {
     this.creditBytes -= response.byteLength;
     // Delay `started`, because the events of a small read follow it closely and one message is cheaper than two.
     const isUrgent = message.content?.$case !== 'started';
-    const blocked = this.answers.add({ callId: this.id, response, done: false, failure: undefined }, isUrgent);
+    const blocked = this.responseQueue.add({ callId: this.id, response, done: false, failure: undefined }, isUrgent);
     return blocked === undefined ? this.whenCredited() : blocked.then(() => this.whenCredited());
   }
 
   whenOpen(): Promise<void> | undefined {
-    return this.cancellation ?? this.whenCredited() ?? this.answers.whenOpen();
+    return this.cancellation ?? this.whenCredited() ?? this.responseQueue.whenOpen();
   }
 
   addCredit(bytes: number): void {

@@ -29,7 +29,7 @@ const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
 /** Runs the calls of one MultiplexProduce stream. */
 export class MultiplexProduceSession implements ProduceCarrier {
   private readonly options: SessionOptions;
-  private readonly answers: ResponseQueue<proto.ProduceAnswer>;
+  private readonly responseQueue: ResponseQueue<proto.ProduceAnswer>;
   private readonly calls = new Map<number, ProduceCall>();
   private readonly running = new Set<Promise<void>>();
   private lastId = 0;
@@ -42,7 +42,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
     // Receipts bypass the budget for unsent responses, so that slow readers cannot delay them.
     const responses = { send: options.stream.send, whenOpen: () => undefined };
     // Send errors are ignored here, because `receive` reports a broken stream.
-    this.answers = new ResponseQueue(
+    this.responseQueue = new ResponseQueue(
       responses,
       () => RESPONSE_BYTES,
       () => undefined,
@@ -58,7 +58,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
       await this.abort(error);
       throw error;
     } finally {
-      await this.answers.end();
+      await this.responseQueue.end();
     }
   }
 
@@ -79,7 +79,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
   }
 
   respond(callId: number, value: proto.ProduceResponse): Promise<void> | undefined {
-    return this.answers.add({ callId, content: { $case: 'response', value } });
+    return this.responseQueue.add({ callId, content: { $case: 'response', value } });
   }
 
   hold(bytes: number): boolean {
@@ -109,7 +109,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
         this.calls.get(callId)?.push(owned(action.value, commands.length === 1));
       }
     }
-    return this.answers.blocked;
+    return this.responseQueue.blocked;
   }
 
   private open(id: number): void {
@@ -129,7 +129,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
       end = nested.begin();
       // The client sends no request before it has seen `opened`.
       const sentAfterMs = performance.now();
-      void this.answers.add({ callId: call.id, content: { $case: 'opened', value: {} } });
+      void this.responseQueue.add({ callId: call.id, content: { $case: 'opened', value: {} } });
       await produce(call, { caller: caller.meter ? { ...caller, meter: caller.meter.again() } : caller, sentAfterMs });
       this.finish(call.id, undefined);
     } catch (error) {
@@ -154,7 +154,10 @@ export class MultiplexProduceSession implements ProduceCarrier {
   }
 
   private finish(callId: number, error: FlotillaError | undefined): void {
-    void this.answers.add({ callId, content: { $case: 'ended', value: { failure: error && failureToProto(error) } } });
+    void this.responseQueue.add({
+      callId,
+      content: { $case: 'ended', value: { failure: error && failureToProto(error) } },
+    });
   }
 }
 

@@ -26,7 +26,7 @@ const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.Even
  * The number of reads and gets that start at once. Reads that start together also finish together, so staggering
  * them lets the client and the node work in parallel.
  */
-const READS_PER_TURN = 32;
+const READS_PER_ITERATION = 32;
 
 /** An upper estimate of the encoded size of a `CallAnswer`, excluding its response and error message. */
 const RESPONSE_OVERHEAD_BYTES = 32;
@@ -66,7 +66,7 @@ class MultiplexSession {
   private readonly handlers: ReadHandlers;
   private readonly caller: Caller;
   private readonly nested: NestedCalls<proto.MultiplexResponse>;
-  private readonly answers: ResponseQueue<proto.CallAnswer>;
+  private readonly responseQueue: ResponseQueue<proto.CallAnswer>;
   private readonly calls = new Map<number, CreditedCall>();
   /**
    * Controllers of calls that succeeded, kept for reuse. Creating an AbortSignal is a large part of the cost of a get.
@@ -86,7 +86,7 @@ class MultiplexSession {
     this.handlers = handlers;
     this.caller = caller;
     this.nested = nested;
-    this.answers = new ResponseQueue(nested.responses, sizeOf, (error) => {
+    this.responseQueue = new ResponseQueue(nested.responses, sizeOf, (error) => {
       this.close();
       onBroken(error);
     });
@@ -99,7 +99,7 @@ class MultiplexSession {
   execute(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
     if (this.isClosed) return undefined;
     checkCommandCount(commands);
-    if (this.answers.length > LIMITS.multiplexQueuedAnswers)
+    if (this.responseQueue.length > LIMITS.multiplexQueuedAnswers)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
     return this.executeStaggered(commands);
   }
@@ -108,7 +108,7 @@ class MultiplexSession {
     let reads = 0;
     for (const [at, { callId, action, creditBytes }] of commands.entries()) {
       if (this.isClosed) return undefined;
-      if ((action?.$case === 'read' || action?.$case === 'get') && ++reads > READS_PER_TURN)
+      if ((action?.$case === 'read' || action?.$case === 'get') && ++reads > READS_PER_ITERATION)
         return afterResponses().then(() => this.executeStaggered(commands.slice(at)));
       if (action === undefined) this.calls.get(callId)?.addCredit(creditBytes);
       else if (action.$case === 'cancel') this.calls.get(callId)?.cancel();
@@ -122,7 +122,7 @@ class MultiplexSession {
 
   close(): void {
     this.isClosed = true;
-    this.answers.close();
+    this.responseQueue.close();
     for (const call of this.calls.values()) this.nested.paced(() => call.cancel());
     this.calls.clear();
   }
@@ -130,19 +130,19 @@ class MultiplexSession {
   private start(id: number, action: Start, creditBytes: number): void {
     checkNewCallId(id, this.lastId);
     this.lastId = id;
-    const call = new CreditedCall(id, this.answers, this.spareControllers.pop() ?? new AbortController());
+    const call = new CreditedCall(id, this.responseQueue, this.spareControllers.pop() ?? new AbortController());
     call.addCredit(creditBytes);
     this.calls.set(id, call);
     void this.run(call, action);
   }
 
   private async run(call: CreditedCall, action: Start): Promise<void> {
-    const { caller, answers } = this;
+    const { caller, responseQueue } = this;
     const { signal } = call.controller;
     let end: (() => void) | undefined;
     try {
       end = this.nested.begin();
-      const open = answers.whenOpen();
+      const open = responseQueue.whenOpen();
       if (open !== undefined) await open;
       const context = { caller: caller.meter ? { ...caller, meter: caller.meter.again() } : caller, signal };
       if (action.$case === 'read') {
@@ -155,7 +155,7 @@ class MultiplexSession {
       this.finish(call, NO_RESPONSE, failureToProto(this.nested.failed(METHODS[action.$case], action.value, error)));
     }
     // The call counts against the limits while its response is queued.
-    if (answers.blocked !== undefined) await answers.blocked;
+    if (responseQueue.blocked !== undefined) await responseQueue.blocked;
     end?.();
   }
 
@@ -163,7 +163,7 @@ class MultiplexSession {
   private async tryGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<boolean> {
     const response = await this.handlers.get(request, context);
     const isLarge = (response.event?.data.byteLength ?? 0) > LIMITS.multiplexQueuedEventBytes;
-    const open = isLarge ? this.answers.whenOpen() : undefined;
+    const open = isLarge ? this.responseQueue.whenOpen() : undefined;
     open?.catch(() => undefined);
     if (open === undefined) this.finish(call, encodeMessage(proto.GetResponse, response));
     return open === undefined;
@@ -176,7 +176,7 @@ class MultiplexSession {
   private repeatGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<void> {
     return this.repeats.run(async () => {
       do {
-        await this.answers.whenOpen();
+        await this.responseQueue.whenOpen();
         context.signal.throwIfAborted();
       } while (!this.isClosed && !(await this.tryGet(call, request, context)));
     });
@@ -184,7 +184,7 @@ class MultiplexSession {
 
   private finish({ id }: CreditedCall, response: Uint8Array, failure?: proto.Failure): void {
     this.calls.delete(id);
-    void this.answers.add({ callId: id, response, done: true, failure });
+    void this.responseQueue.add({ callId: id, response, done: true, failure });
   }
 }
 

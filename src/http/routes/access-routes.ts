@@ -210,8 +210,8 @@ export function tokenRoutes({ tokens }: Service): Route[] {
         body: { [JSON_TYPE]: NEW_TOKEN },
       },
       async ({ caller, body, address }) => {
-        const { permissions, ...asked } = await body.json(NEW_TOKEN);
-        const request = { ...asked, permissions: permissions && grantsFrom(permissions) };
+        const { permissions, ...requested } = await body.json(NEW_TOKEN);
+        const request = { ...requested, permissions: permissions && grantsFrom(permissions) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
         const expires = new Date(expiresMs).toISOString();
         return created({ token, expires }, emptyListWarning(permissions ?? [], 'token'));

@@ -69,17 +69,17 @@ export class HttpServer {
     this.shares = connections.shares;
     const handler = new RequestHandler({ routes, api, origins, logger, connections });
     this.handler = handler;
-    const turns = new RequestScheduler();
+    const scheduler = new RequestScheduler();
     this.server = boundedServer(certificates, (request, response) => {
       const sentAfterMs = handler.sentAfterMs(request.socket);
-      turns.request(request, response, () => void handler.handle(request, response, sentAfterMs));
+      scheduler.request(request, response, () => void handler.handle(request, response, sentAfterMs));
     });
     const connection = certificates === undefined ? 'connection' : 'secureConnection';
     connections.port.watch(this.server);
     this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
       // Node.js removes its error listener on upgrade, and an unhandled error would crash the process.
       socket.on('error', () => undefined);
-      turns.upgrade(request, () => {
+      scheduler.upgrade(request, () => {
         if (!isWebSocket(request)) return serveWithoutUpgrade(this.server, request, socket, head);
         const response = new ServerResponse(request);
         response.shouldKeepAlive = false;

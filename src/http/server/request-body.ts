@@ -23,7 +23,7 @@ export interface RequestBodyOptions {
   readonly signal: AbortSignal;
   readonly memory: BodyMemory;
   /** Time slicing shared by all bodies that are parsed into events, so that none blocks the event loop. */
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
 }
 
 type OnText = (text: JsonText) => Promise<void> | void;
@@ -100,18 +100,18 @@ export class RequestBody {
 
   /** Calls `onText` for each JSON text in the body, and waits if it returns a promise. See {@link JsonSplitter}. */
   async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
-    const cutter: JsonSplitter = type === NDJSON_TYPE ? new LineSplitter() : new ValueSplitter();
+    const splitter: JsonSplitter = type === NDJSON_TYPE ? new LineSplitter() : new ValueSplitter();
     for await (const piece of this.pieces(bytesMax, new Utf8Converter(BODY)))
-      await this.emitSliced(cutter.take(piece), onText);
-    await this.emitSliced(cutter.end(), onText);
+      await this.emitSliced(splitter.take(piece), onText);
+    await this.emitSliced(splitter.end(), onText);
     // Processing the complete batch also takes time, so yield first.
-    if (this.options.turns.isDue) await this.options.turns.next();
+    if (this.options.slices.isDue) await this.options.slices.next();
   }
 
   private async emitSliced(texts: Iterable<JsonText>, onText: OnText): Promise<void> {
-    const { turns } = this.options;
+    const { slices } = this.options;
     for (const text of texts) {
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
       const taken = text.isBlank === true ? this.memory.release(text.bytes) : onText(text);
       if (taken !== undefined) await taken;
     }

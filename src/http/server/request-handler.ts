@@ -79,7 +79,7 @@ export class RequestHandler {
   private readonly options: RequestHandlerOptions;
   private readonly router: Router;
   private readonly origins: Origins;
-  private readonly turns = new TimeSlicer();
+  private readonly slices = new TimeSlicer();
   private readonly memory = new BodyMemory();
   private readonly unsent = new UnsentResponses(LIMITS.httpUnsentBytes);
   /** When each connection was opened or finished its last response. */
@@ -148,7 +148,7 @@ export class RequestHandler {
     }
     this.warn(cloudEventWarning(headers), response);
     const { signal } = reply;
-    const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
+    const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices });
     const address = socket.remoteAddress ?? '';
     const parts = { headers, address, body, signal, sentAfterMs, ...decoded };
     if (route.operation === undefined)
@@ -285,11 +285,11 @@ export class RequestHandler {
     const { account, principal } = caller;
     if (caller !== UNAUTHENTICATED_CALLER && account === undefined) return;
     const share = this.options.connections.shares[kind].limitFor(caller);
-    const most = caller === UNAUTHENTICATED_CALLER ? Math.min(share, LIMITS.unauthenticatedCalls) : share;
+    const max = caller === UNAUTHENTICATED_CALLER ? Math.min(share, LIMITS.unauthenticatedCalls) : share;
     const own = [...this.calls].filter((call) => call.kind === kind && call.caller.principal === principal);
     const ofAddress =
       caller === UNAUTHENTICATED_CALLER ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
-    if (own.length <= most && ofAddress.length <= LIMITS.unauthenticatedCallsPerAddress) return;
+    if (own.length <= max && ofAddress.length <= LIMITS.unauthenticatedCallsPerAddress) return;
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
       `${principal} has too many HTTP requests in flight (its share of ${kind}); use another node`,

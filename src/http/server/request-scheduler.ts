@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/index.js';
  * emits all pipelined requests at once, and never notifies the queued ones of a disconnect.
  */
 export class RequestScheduler {
-  private readonly pace = new CallScheduler();
+  private readonly scheduler = new CallScheduler();
   /** The queued requests of each connection. The first is being served. */
   private readonly pipelines = new WeakMap<Socket, (() => void)[]>();
 
@@ -50,7 +50,7 @@ export class RequestScheduler {
   }
 
   private begin(socket: Socket, answer: () => void): void {
-    this.pace.run(socket, () => {
+    this.scheduler.run(socket, () => {
       if (!socket.destroyed) answer();
     });
   }

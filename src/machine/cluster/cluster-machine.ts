@@ -160,11 +160,11 @@ function founded(state: ClusterState, { clusterId, members, streams }: Founding)
 }
 
 /** Admission has already checked that the name is free. */
-function created(state: ClusterState, asked: NewStream): ClusterState {
-  const { replicas, unreachable, storedMebibytes, ...stream } = asked;
+function created(state: ClusterState, requested: NewStream): ClusterState {
+  const { replicas, unreachable, storedMebibytes, ...stream } = requested;
   const group = state.nextGroup;
   const { restoredBy } = stream;
-  const place = placeFor(state, asked);
+  const place = placeFor(state, requested);
   // A restored stream has no founders. Its replicas copy the Raft configuration from the restoring node.
   const founders = state.members
     .filter(({ actor }) => restoredBy === undefined && place.replicas.includes(actor))

@@ -139,7 +139,7 @@ function completed(
   placement: Placement,
   availability: Availability,
   reachable: Availability,
-  load: Load,
+  load: MemberLoad,
 ): readonly ActorId[] {
   const { replicas, wanted } = placement;
   const { available, staying } = availability;
@@ -166,7 +166,7 @@ function lacksMajority(
 }
 
 /** Moves replicas from members above their share to members below it. */
-function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>, load: Load): readonly ActorId[] {
+function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>, load: MemberLoad): readonly ActorId[] {
   const excess = (actor: ActorId): number => load.of(actor) - (shares.get(actor) ?? load.of(actor));
   const donors = replicas.filter((actor) => excess(actor) > 0).sort((a, b) => excess(b) - excess(a));
   if (donors.length === 0) return replicas;
@@ -181,7 +181,7 @@ function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>,
  * The target number of replicas for each member (its share). One pass over the streams reaches these targets: while one
  * member is above its share and another is below, some stream has a replica on the first but not on the second.
  */
-function sharesOf(actors: readonly ActorId[], load: Load): Map<ActorId, number> {
+function sharesOf(actors: readonly ActorId[], load: MemberLoad): Map<ActorId, number> {
   const total = actors.reduce((sum, actor) => sum + load.of(actor), 0);
   const least = Math.floor(total / actors.length);
   // If the total does not divide evenly, the members that have the most replicas keep one extra each.
@@ -195,14 +195,18 @@ function filled(
   chosen: readonly ActorId[],
   wanted: number,
   tiers: readonly (readonly ActorId[])[],
-  load: Load,
+  load: MemberLoad,
 ): readonly ActorId[] {
   const all = [...chosen];
   for (const tier of tiers) all.push(...load.least(without(tier, all), wanted - all.length));
   return all;
 }
 
-function replaced(state: ClusterState, load: Load, choose: (placement: Placement) => readonly ActorId[]): ClusterState {
+function replaced(
+  state: ClusterState,
+  load: MemberLoad,
+  choose: (placement: Placement) => readonly ActorId[],
+): ClusterState {
   return mapPlacements(state, (placement) => {
     const replicas = inOrder(choose(placement));
     const [added, removed] = [without(replicas, placement.replicas), without(placement.replicas, replicas)];
@@ -224,8 +228,11 @@ function mapPlacements(state: ClusterState, change: (placement: Placement) => Pl
 }
 
 /** Counts the replicas and preferred leaders assigned to each member, excluding the stream `default`. */
-function loadsIn({ streams }: Placed, stored?: StoredMebibytes): { readonly replicas: Load; readonly leaders: Load } {
-  const [replicas, leaders] = [new Load(stored), new Load()];
+function loadsIn(
+  { streams }: Placed,
+  stored?: StoredMebibytes,
+): { readonly replicas: MemberLoad; readonly leaders: MemberLoad } {
+  const [replicas, leaders] = [new MemberLoad(stored), new MemberLoad()];
   for (const { placement } of streams) {
     if (placement === undefined) continue;
     replicas.change([], placement.replicas);
@@ -234,7 +241,7 @@ function loadsIn({ streams }: Placed, stored?: StoredMebibytes): { readonly repl
   return { replicas, leaders };
 }
 
-class Load {
+class MemberLoad {
   private readonly counts = new Map<ActorId, number>();
   private readonly stored: StoredMebibytes;
 

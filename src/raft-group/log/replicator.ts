@@ -4,7 +4,7 @@ import { encodeMembership, entryInfoOf, type LogRecord } from '../../wire/index.
 import type { GroupParts } from '../group-parts.js';
 import { membershipOf } from '../members.js';
 import type { Deadline } from '../time/deadlines.js';
-import type { Snapshots } from './snapshots.js';
+import type { SnapshotTransfers } from './snapshot-transfers.js';
 
 /**
  * Writes the log to the local disk, one write at a time, and sends each follower its missing records within its
@@ -16,12 +16,12 @@ export class Replicator {
     GroupParts,
     'group' | 'core' | 'log' | 'storage' | 'clock' | 'deadlines' | 'transport' | 'observer' | 'inbox' | 'noOpPayload'
   >;
-  private readonly snapshots: Snapshots;
+  private readonly snapshots: SnapshotTransfers;
   private readonly reading = new Set<ActorId>();
   private readonly notices: Deadline;
   private areNoticesPlanned = false;
 
-  constructor(parts: Replicator['parts'], snapshots: Snapshots) {
+  constructor(parts: Replicator['parts'], snapshots: SnapshotTransfers) {
     this.parts = parts;
     this.snapshots = snapshots;
     this.notices = parts.deadlines.add(() => {

@@ -30,7 +30,7 @@ export class CommitWaiters {
       this.leadership = 'gone';
       this.waiters.rejectAll(leaderless());
     });
-    options.group.listen({ turned: () => this.notice(), stopped: () => this.stop() });
+    options.group.listen({ turned: () => this.onTurn(), stopped: () => this.stop() });
   }
 
   /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
@@ -40,7 +40,7 @@ export class CommitWaiters {
   }
 
   /** Called after every turn of the Raft group. */
-  private notice(): void {
+  private onTurn(): void {
     const { group, clock, electionTimeoutMs } = this.options;
     this.waiters.advance(group.commitIndex);
     const isKnown = group.hasLeaderContact;

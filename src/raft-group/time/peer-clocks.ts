@@ -27,7 +27,7 @@ const UNMEASURED_POLL_FACTOR = 4;
 
 interface Peer {
   /** The monotonic send time of each pending request, by id. */
-  readonly asked: Map<number, number>;
+  readonly pendingRequests: Map<number, number>;
   /** The peer's wall-clock time at the local monotonic time `atMs`, and its error bound. */
   measured?: { readonly utcMs: number; readonly atMs: number; readonly errorMs: number };
 }
@@ -87,7 +87,7 @@ export class PeerClocks {
       this.peers.delete(peer);
       return;
     }
-    const known: Peer = this.peers.get(peer) ?? { asked: new Map() };
+    const known: Peer = this.peers.get(peer) ?? { pendingRequests: new Map() };
     this.peers.set(peer, known);
     this.ask(peer, known);
     this.plan();
@@ -95,9 +95,9 @@ export class PeerClocks {
 
   onResponse(from: ActorId, requestId: number, utcMs: number): void {
     const peer = this.peers.get(from);
-    const sentMs = peer?.asked.get(requestId);
+    const sentMs = peer?.pendingRequests.get(requestId);
     if (peer === undefined || sentMs === undefined) return;
-    peer.asked.delete(requestId);
+    peer.pendingRequests.delete(requestId);
     const atMs = this.options.clock.nowMs();
     const halfMs = (atMs - sentMs) / 2;
     // One of the nodes stalled during the round trip, so the sample is too imprecise. A later request replaces it.
@@ -162,11 +162,11 @@ export class PeerClocks {
     this.listener(isNewPeer);
   }
 
-  private ask(actor: ActorId, { asked }: Peer): void {
+  private ask(actor: ActorId, { pendingRequests }: Peer): void {
     const requestId = ++this.lastRequestId;
-    asked.set(requestId, this.options.clock.nowMs());
-    const [oldest] = asked.keys();
-    if (asked.size > LIMITS.pendingClockRequests && oldest !== undefined) asked.delete(oldest);
+    pendingRequests.set(requestId, this.options.clock.nowMs());
+    const [oldest] = pendingRequests.keys();
+    if (pendingRequests.size > LIMITS.pendingClockRequests && oldest !== undefined) pendingRequests.delete(oldest);
     this.options.ask(actor, { type: 'clock-request', requestId });
   }
 

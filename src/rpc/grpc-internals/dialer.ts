@@ -72,7 +72,7 @@ type Resolution = Parameters<experimental.ResolverListener>[0];
  * Resolves a channel's host. An IP address is reported once. A name is looked up on each request, with a rate limit.
  */
 class AddressResolver implements experimental.Resolver {
-  private readonly dialling: Dialer;
+  private readonly dialer: Dialer;
   private readonly host: string;
   private readonly port: number;
   private readonly listener: experimental.ResolverListener;
@@ -87,7 +87,7 @@ class AddressResolver implements experimental.Resolver {
     this.host = target.path.slice(0, colon).replace(/^\[|\]$/g, '');
     this.port = Number(target.path.slice(colon + 1));
     this.listener = listener;
-    this.dialling = options[OPTION] as Dialer;
+    this.dialer = options[OPTION] as Dialer;
   }
 
   static getDefaultAuthority({ path }: experimental.GrpcUri): string {
@@ -95,7 +95,7 @@ class AddressResolver implements experimental.Resolver {
   }
 
   updateResolution(): void {
-    if (this.busy || this.dialling.stopped) return;
+    if (this.busy || this.dialer.stopped) return;
     this.busy = true;
     const { round } = this;
     if (isIP(this.host) !== 0) {
@@ -125,11 +125,11 @@ class AddressResolver implements experimental.Resolver {
   }
 
   private resolvedTo(hosts: readonly string[]): Resolution {
-    return { ok: true, value: hosts.map((host) => ({ addresses: [this.dialling.addressOf(host, this.port)] })) };
+    return { ok: true, value: hosts.map((host) => ({ addresses: [this.dialer.addressOf(host, this.port)] })) };
   }
 
   private report(round: number, found: Resolution): void {
-    if (round === this.round && !this.dialling.stopped) this.listener(found, {}, null, '');
+    if (round === this.round && !this.dialer.stopped) this.listener(found, {}, null, '');
   }
 }
 

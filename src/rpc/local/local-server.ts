@@ -30,7 +30,7 @@ export class LocalServer {
   private readonly calls = new Set<LocalCall>();
   private readonly unsent = new UnsentResponses(LIMITS.unsentBytesPerCaller);
   private readonly inbound = new ByteBudget(LIMITS.inboundBytesPerCaller);
-  private readonly pace = new CallScheduler();
+  private readonly scheduler = new CallScheduler();
   /** Includes multiplexed calls. */
   private inFlight = 0;
 
@@ -52,7 +52,7 @@ export class LocalServer {
     const nesting: Nesting = {
       inbound: this.inbound,
       begin: () => this.begin(),
-      paced: (step) => this.pace.enqueue(pipe, step),
+      paced: (step) => this.scheduler.enqueue(pipe, step),
     };
     const call = new LocalCall({ method, pipe, metadata, caller, headers, nesting, sentAfterMs, unsent: this.unsent });
     this.calls.add(call);

@@ -122,8 +122,8 @@ export function requireCaller(caller: Caller): void {
 }
 
 /** Throws PERMISSION_DENIED, naming `field`, unless the caller's own permissions provably cover the requested one. */
-export function requireCovered({ principal, permissions }: Caller, asked: Permission, field: string): void {
-  const { actions, streams, namespaces, groups = [] } = asked;
+export function requireCovered({ principal, permissions }: Caller, requested: Permission, field: string): void {
+  const { actions, streams, namespaces, groups = [] } = requested;
   const eachOrAll = (names: readonly string[]): readonly (string | undefined)[] =>
     names.length === 0 ? [undefined] : names;
   for (const action of actions)

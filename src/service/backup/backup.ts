@@ -14,7 +14,7 @@ export interface BackupSource {
   /** Empty while the cluster is still forming. */
   readonly clusterId: () => string;
   readonly storage: Pick<Storage, 'group'>;
-  readonly reading: ReadResources;
+  readonly readResources: ReadResources;
   readonly dispatcher: Dispatcher;
 }
 
@@ -33,9 +33,9 @@ export class BackupUseCases {
   readonly readLog: StreamingCall<LogRequest, LogPart>;
 
   constructor(source: BackupSource) {
-    const { dispatcher, reading } = source;
+    const { dispatcher, readResources } = source;
     this.readLog = dispatcher.registerStreaming(OPERATIONS.readLog, ({ sink, signal }, request) =>
-      reading.admit(() => sendLog(source, request, sink, new Reader(reading, signal))),
+      readResources.admit(() => sendLog(source, request, sink, new Reader(readResources, signal))),
     );
   }
 }

@@ -107,8 +107,8 @@ export class ClusterUseCases {
     const activeVersion = cluster?.activeVersion ?? 0;
     if (localOnly) return { clusterId, actor: self.actor, nodes: [own], activeVersion };
     const others = members.filter(({ actor }) => actor !== self.actor);
-    const asked = others.map(async (member) => (await this.fetchNodeStatus(member)) ?? unreachable(member));
-    const nodes = [own, ...(await Promise.all(asked))];
+    const statuses = others.map(async (member) => (await this.fetchNodeStatus(member)) ?? unreachable(member));
+    const nodes = [own, ...(await Promise.all(statuses))];
     const committed = Math.max(...nodes.map(({ commitIndex }) => commitIndex));
     return {
       clusterId,
@@ -174,9 +174,9 @@ export class ClusterUseCases {
  */
 async function findQuarantined(view: ClusterView, fetchNodeStatus: FetchNodeStatus): Promise<QuarantinedOn> {
   const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
-  const asked = others.map(async (member) => (await fetchNodeStatus(member)) ?? unreachable(member));
+  const statuses = others.map(async (member) => (await fetchNodeStatus(member)) ?? unreachable(member));
   const found = new Map<number, ActorId[]>();
-  for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(asked))])
+  for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(statuses))])
     for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
   return found;
 }
@@ -227,7 +227,7 @@ function availabilityIn(cluster: Cluster | undefined, actorId: number): Pick<Nod
 }
 
 function unreachable({ actor: actorId, address }: Member): NodeStatus {
-  const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
+  const stats = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
   const defaults = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
-  return { actorId, address, role: 'unknown', ...figures, ...defaults, quarantinedReplicas: [] };
+  return { actorId, address, role: 'unknown', ...stats, ...defaults, quarantinedReplicas: [] };
 }

@@ -23,8 +23,8 @@ export function findProjection(stream: Stream, name: string, ...scopes: (Scope |
 
 /** Validates a filter. If it selects all namespaces, it is narrowed to those of the caller. */
 export function permittedFilter(terms: FilterTerms, scope: Scope | undefined): StoredFilter {
-  const asked = storedFilter(terms);
-  const filter = scope === undefined ? asked : storedFilter(narrowedToScope(asked, scope));
+  const requested = storedFilter(terms);
+  const filter = scope === undefined ? requested : storedFilter(narrowedToScope(requested, scope));
   requireWhole(filter, scope);
   return filter;
 }

@@ -26,7 +26,7 @@ export function isTracking(view: VersionView): boolean {
  * Before cluster version 5, only the leader's memory has the owner. A lease with an unknown owner goes to the first
  * account that renews it, and expires early if none does.
  */
-export class Leases {
+export class ProjectionLeases {
   private readonly stream: Stream;
   private readonly options: LeaseOptions;
   private readonly account: AccountRef;

@@ -2,7 +2,7 @@ import { acceptsGap, type Projection, resumableCounter } from '../../machine/str
 import type { ProjectionHealth } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { StreamContext } from '../routing/dispatcher.js';
-import { isTracking, type Leases } from './projection-leases.js';
+import { isTracking, type ProjectionLeases } from './projection-leases.js';
 
 /** A projection as the leader sees it: `instance` is empty if the lease has expired. */
 export interface ProjectionStatus
@@ -18,7 +18,7 @@ export interface ProjectionStatus
 
 /** The context of one call on the stream's leader. */
 export interface LeaseContext extends StreamContext {
-  readonly leases: Leases;
+  readonly leases: ProjectionLeases;
 }
 
 /** Builds the status. If the recipient holds the lease, also renews it so that a slow commit does not use it up. */

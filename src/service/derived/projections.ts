@@ -13,7 +13,7 @@ import { findProjection, isVisible, permittedFilter, requireWhole } from './proj
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
-import { isTracking, type LeaseOptions, Leases } from './projection-leases.js';
+import { isTracking, type LeaseOptions, ProjectionLeases } from './projection-leases.js';
 import type {
   AcquireProjectionRequest,
   CheckpointCommit,
@@ -38,7 +38,7 @@ export class ProjectionUseCases {
     const withLeases =
       <Request, Response>(run: (context: LeaseContext, request: Request) => Promise<Response>) =>
       (context: StreamContext, request: Request) =>
-        run({ leases: new Leases(context.stream, context.caller, options), ...context }, request);
+        run({ leases: new ProjectionLeases(context.stream, context.caller, options), ...context }, request);
     this.acquire = dispatcher.register(OPERATIONS.acquireProjection, withLeases(acquire));
     this.update = dispatcher.register(OPERATIONS.updateProjection, withLeases(update));
     this.show = dispatcher.register(OPERATIONS.getProjection, withLeases(show));

@@ -131,8 +131,8 @@ export class ErasureUseCases {
         return [{ ...none, problem: isDown ? 'it is unreachable and will purge when it returns' : error.message }];
       }
     };
-    const asked = erasureIndex === 0 ? current : [...current, ...former];
-    return (await Promise.all(asked.toSorted((left, right) => left - right).map(ask))).flat();
+    const queried = erasureIndex === 0 ? current : [...current, ...former];
+    return (await Promise.all(queried.toSorted((left, right) => left - right).map(ask))).flat();
   }
 }
 
@@ -143,8 +143,8 @@ async function erase({ stream, caller }: StreamContext, request: EraseRequest): 
     throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
   requireIncarnation(stream, incarnation);
   const account = caller.principal;
-  if (request.dryRun !== true) return toProto(await stream.erasures.erase({ selector, account, reason, maxEvents }));
-  const counts = await stream.erasures.count(selector);
+  if (request.dryRun !== true) return toProto(await stream.eraser.erase({ selector, account, reason, maxEvents }));
+  const counts = await stream.eraser.count(selector);
   requireAtMost(maxEvents, counts.events);
   return { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
 }
@@ -152,7 +152,7 @@ async function erase({ stream, caller }: StreamContext, request: EraseRequest): 
 async function list(stream: Stream, before: number): Promise<proto.ListErasuresResponse> {
   const { incarnation } = stream.group;
   const erasures: proto.Erasure[] = [];
-  for await (const erasure of stream.erasures.list(before)) {
+  for await (const erasure of stream.eraser.list(before)) {
     if (erasures.length === LIMITS.listedErasures) return { erasures, more: true, incarnation };
     erasures.push(toProto(erasure));
   }
@@ -166,7 +166,7 @@ async function exportRecord(
   requireIncarnation(stream, request.incarnation);
   const { erasureIndex } = stream.state;
   const from = logIndex(request.from > 0 ? Math.min(request.from, erasureIndex) : erasureIndex);
-  const part = await stream.erasures.recordAt(from);
+  const part = await stream.eraser.recordAt(from);
   const removed = from > 0 && part === undefined;
   return {
     incarnation: stream.group.incarnation,

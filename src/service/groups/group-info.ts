@@ -63,7 +63,7 @@ export async function countedInfoOf(stream: Stream, name: string): Promise<Group
   return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 
-function describe(stream: Stream, group: ConsumerGroup, { declined, ...figures }: ConsumerGroupStats): GroupInfo {
+function describe(stream: Stream, group: ConsumerGroup, { declined, ...stats }: ConsumerGroupStats): GroupInfo {
   const failing = failingCountOf(group);
   const { name, settings, generation, position, acknowledged, redelivered } = group;
   return {
@@ -74,7 +74,7 @@ function describe(stream: Stream, group: ConsumerGroup, { declined, ...figures }
     acknowledged,
     redelivered,
     paused: isPausedIn(stream, group),
-    ...figures,
+    ...stats,
     ...(failing > 0 && { failing }),
     ...(declined > 0 && { declined }),
   };

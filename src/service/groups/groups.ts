@@ -71,7 +71,7 @@ export interface GroupReset extends GroupName {
 export interface GroupUseCasesOptions {
   readonly streams: Streams;
   readonly admission: AppendAdmission;
-  readonly reading: ReadResources;
+  readonly readResources: ReadResources;
   readonly dispatcher: Dispatcher;
   readonly onSubscribed?: OnSubscribed | undefined;
 }
@@ -116,7 +116,7 @@ export class GroupUseCases {
   private readonly options: GroupUseCasesOptions;
 
   constructor(options: GroupUseCasesOptions) {
-    const { reading, dispatcher } = options;
+    const { readResources, dispatcher } = options;
     this.options = options;
     this.jobs = new JobUseCases(dispatcher);
     this.create = dispatcher.register(OPERATIONS.createGroup, create);
@@ -134,8 +134,13 @@ export class GroupUseCases {
       if (expired !== undefined) throw new ExpiredDeliveries(expired);
     };
     const unparking = (isReplay: boolean) => (context: StreamContext, request: UnparkRequest) =>
-      reading.admit(() =>
-        unpark(context.stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), context),
+      readResources.admit(() =>
+        unpark(
+          context.stream,
+          { ...request, isReplay },
+          new Reader(readResources, new AbortController().signal),
+          context,
+        ),
       );
     this.replay = dispatcher.register(OPERATIONS.replayParked, unparking(true));
     this.drop = dispatcher.register(OPERATIONS.dropParked, unparking(false));
@@ -162,14 +167,14 @@ export class GroupUseCases {
 }
 
 async function sendParked(
-  { streams, reading }: GroupUseCasesOptions,
+  { streams, readResources }: GroupUseCasesOptions,
   context: StreamingContext<readonly ParkedEvent[]>,
   request: ParkedRequest,
 ): Promise<void> {
   const stream = await findStream(streams, request.stream);
   const access = { streamName: request.stream, ...context };
-  await reading.admit(async () => {
-    for await (const page of listParked(stream, request, new Reader(reading, context.signal), access))
+  await readResources.admit(async () => {
+    for await (const page of listParked(stream, request, new Reader(readResources, context.signal), access))
       await context.sink.send(page);
   });
 }
@@ -212,13 +217,13 @@ async function create(context: StreamContext, request: NewGroup): Promise<Create
     missedEvent = await grow(context, given);
   }
   const created = infoOf(stream, name);
-  const asked = expectedSettings(created.settings, given);
-  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) {
+  const requested = expectedSettings(created.settings, given);
+  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(requested)) {
     const info = created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
     return missedEvent === undefined ? info : { missedEvent, ...info };
   }
   const conflict = `consumer group "${created.name}" already exists with different settings`;
-  const hint = isVisible(created, scope) ? settingsHint(created.settings, asked) : '';
+  const hint = isVisible(created, scope) ? settingsHint(created.settings, requested) : '';
   throw new FlotillaError('ALREADY_EXISTS', `${conflict}${hint}`);
 }
 
@@ -287,14 +292,14 @@ function grownSettings(stored: GroupSettings, request: NewGroup): GroupSettings 
 function expectedSettings(stored: GroupSettings, { settings, growFilter = false }: NewGroup): GroupSettings {
   const hasDerivedOrder = settings.derivedOrder && stored.derivedOrder;
   const order = hasDerivedOrder && { order: undefined, orderBy: undefined };
-  const asked = changedSettings(stored, { ...settings, ...order });
-  const isCovered = growFilter && grownFilter(stored.filter, asked.filter) === stored.filter;
-  return isCovered ? { ...asked, filter: stored.filter } : asked;
+  const requested = changedSettings(stored, { ...settings, ...order });
+  const isCovered = growFilter && grownFilter(stored.filter, requested.filter) === stored.filter;
+  return isCovered ? { ...requested, filter: stored.filter } : requested;
 }
 
-function settingsHint(stored: GroupSettings, asked: GroupSettings): string {
-  const names = Object.keys({ ...stored, ...asked }).filter(
-    (name) => name !== 'derivedOrder' && !isDeepStrictEqual(Reflect.get(asked, name), Reflect.get(stored, name)),
+function settingsHint(stored: GroupSettings, requested: GroupSettings): string {
+  const names = Object.keys({ ...stored, ...requested }).filter(
+    (name) => name !== 'derivedOrder' && !isDeepStrictEqual(Reflect.get(requested, name), Reflect.get(stored, name)),
   );
   const how = 'change them with applySettings, group.set() or "flotilla group set"';
   return ` (${names.join(', ') || 'order'}); omit them, or ${how}`;

@@ -50,12 +50,12 @@ export async function* listParked(
   reader: Reader,
   access: GroupAccess,
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-  const isAsked = selectionOf(request);
+  const isRequested = selectionOf(request);
   const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
   let left = countOf(request.limit, 'limit');
   const group = await findGroup(stream, request.group);
   const scope = requireAccess(stream, request.group, access);
-  const selects = (namespace: string): boolean => isAsked(namespace) && (scope?.matches(namespace) ?? true);
+  const selects = (namespace: string): boolean => isRequested(namespace) && (scope?.matches(namespace) ?? true);
   for await (const page of standing(stream, group, reader, after)) {
     const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
     yield* inMessages(events.slice(0, left));
@@ -147,8 +147,8 @@ async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
 }
 
 function selectionOf({ globs = [] }: ParkedSelection, scope?: Scope): (namespace: string) => boolean {
-  const asked = globs.length === 0 ? undefined : compileNamespaces({ globs });
-  return (namespace) => (asked?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
+  const requested = globs.length === 0 ? undefined : compileNamespaces({ globs });
+  return (namespace) => (requested?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
 }
 
 /** Splits events into chunks that each fit in one message. */

@@ -44,13 +44,13 @@ export class ScheduleUseCases {
   /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
   readonly cancel: Call<CancelRequest, void>;
 
-  constructor(dispatcher: Dispatcher, reading: ReadResources, cipher: CursorCipher = new CursorCipher()) {
+  constructor(dispatcher: Dispatcher, readResources: ReadResources, cipher: CursorCipher = new CursorCipher()) {
     const withReader =
       <Request, Response>(
         run: (stream: Stream, request: Request, reader: Reader, scope?: Scope) => Promise<Response>,
       ) =>
       ({ stream, scope, signal = new AbortController().signal }: StreamContext, request: Request) =>
-        reading.admit(() => run(stream, request, new Reader(reading, signal), scope));
+        readResources.admit(() => run(stream, request, new Reader(readResources, signal), scope));
     this.list = dispatcher.register(
       OPERATIONS.listScheduled,
       withReader((stream, request: ScheduleRequest, reader, scope) => list(stream, request, reader, { scope, cipher })),
@@ -79,8 +79,8 @@ async function list(
   { scope, cipher }: { readonly scope: Scope | undefined; readonly cipher: CursorCipher },
 ): Promise<ScheduledPage> {
   const { globs = [], after = '' } = request;
-  const asked = compileFilter({ globs }).namespaces;
-  const namespaces = { matches: (name: string): boolean => asked.matches(name) && (scope?.matches(name) ?? true) };
+  const requested = compileFilter({ globs }).namespaces;
+  const namespaces = { matches: (name: string): boolean => requested.matches(name) && (scope?.matches(name) ?? true) };
   const untilMs = performance.now() + LIMITS.scheduleSearchMs;
   const hasTime = (): boolean => performance.now() < untilMs;
   const search = async (start: ScheduleCursor, limit: number) => {

@@ -138,8 +138,8 @@ export class ProduceSession {
 
   private refused(numbered: NumberedBatch, error: unknown): Promise<void> | undefined {
     const { requestId, batch } = numbered;
-    const isElsewhere = error instanceof NoLocalReplicaError && this.options.caller.via === undefined;
-    if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
+    const hasNoReplica = error instanceof NoLocalReplicaError && this.options.caller.via === undefined;
+    if (!hasNoReplica || batch instanceof FlotillaError) return this.fail(requestId, error);
     return this.takeRoute(ELSEWHERE) ? this.forward(requestId, batch, error) : this.takeLater(numbered);
   }
 

@@ -39,7 +39,7 @@ export class ReaderStalled {
 export class ReadChunks {
   private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
   private readonly sink: ReadSink;
-  private readonly turns: TimeSlices;
+  private readonly slices: TimeSlices;
   private readonly onSent: (events: number, bytes: number) => void;
   /** The number of events left before the read reaches its limit. */
   remaining: number;
@@ -49,11 +49,11 @@ export class ReadChunks {
   private sentCounter: number | undefined;
 
   /** Batches must be added in the plan's direction, and their events are sent in that same order. */
-  constructor(plan: ReadPlan, sink: ReadSink, turns: TimeSlices, onSent: (events: number, bytes: number) => void) {
+  constructor(plan: ReadPlan, sink: ReadSink, slices: TimeSlices, onSent: (events: number, bytes: number) => void) {
     this.plan = plan;
     this.remaining = plan.limit;
     this.sink = sink;
-    this.turns = turns;
+    this.slices = slices;
     this.onSent = onSent;
   }
 
@@ -118,12 +118,12 @@ export class ReadChunks {
       this.collected.mayPack = mayPack;
       this.added(1, sizeOf(event), event.id.counter, LIMITS.readEventOverheadBytes);
       if (this.isFull) await this.deliver();
-      if (++taken % EVENTS_AT_ONCE === 0 && this.turns.isDue) await this.turns.next();
+      if (++taken % EVENTS_AT_ONCE === 0 && this.slices.isDue) await this.slices.next();
     }
   }
 
   private async addEvents(batch: StoredBatch, selection: Selection): Promise<void> {
-    const reader = await runSliced(this.turns, openingStoredBatch(batch));
+    const reader = await runSliced(this.slices, openingStoredBatch(batch));
     const positions = positionsOf(selection, batch.header.count);
     const next = (this.plan.backwards ? positions.toReversed() : positions).slice(0, this.remaining);
     await this.addSingly(eventsIn(batch, reader, next));
@@ -172,7 +172,7 @@ export class ReadChunks {
   /** Like {@link flush}, but detects stalls. Used while records are held in memory for this reader. */
   deliver(): Promise<void> | undefined {
     if (this.isEmpty) return undefined;
-    if (this.turns.isDue) return this.turns.next().then(() => this.deliverNow());
+    if (this.slices.isDue) return this.slices.next().then(() => this.deliverNow());
     return this.deliverNow();
   }
 

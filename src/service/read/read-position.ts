@@ -43,16 +43,16 @@ export async function lastCounterAt(stream: Stream, index: LogIndex): Promise<Co
 /** Waits until this replica knows that an event counter is committed. Rejects like `CommitWaiters.reached`. */
 export async function untilCommitted(stream: Stream, sought: number, signal: AbortSignal): Promise<void> {
   const { group } = stream;
-  let asking: NodeJS.Timeout | undefined;
+  let timer: NodeJS.Timeout | undefined;
   try {
     for (let index = group.commitIndex; (await lastCounterAt(stream, index)) < sought; index = group.commitIndex) {
       // Under load, the next append from the leader carries the commit index. If none arrives soon, asking for it is
       // faster than waiting for the leader's commit notice.
-      asking ??= setTimeout(() => group.confirmReadIndex().catch(() => undefined), LIMITS.commitRequestMs);
-      await stream.arrivals.reached(logIndex(index + 1), signal);
+      timer ??= setTimeout(() => group.confirmReadIndex().catch(() => undefined), LIMITS.commitRequestMs);
+      await stream.commitWaiters.reached(logIndex(index + 1), signal);
     }
   } finally {
-    clearTimeout(asking);
+    clearTimeout(timer);
   }
 }
 
@@ -96,9 +96,9 @@ export async function eventAt(
   stream: Stream,
   id: EventId,
   field: string,
-  turns: TimeSlices = UNSLICED,
+  slices: TimeSlices = UNSLICED,
 ): Promise<Event> {
-  const found = await retryIfOvertaken(stream.group, () => stream.events.get(id.counter, turns));
+  const found = await retryIfOvertaken(stream.group, () => stream.events.get(id.counter, slices));
   if (found?.id.actor === id.actor) return found;
   if (id.counter < stream.first.firstCounter) throw await removed(stream, `${field}: ${formatEventId(id)}`);
   throw noSuchEvent(id, field);

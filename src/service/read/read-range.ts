@@ -71,7 +71,7 @@ export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection>
 
 /** Narrows a range to its last `plan.last` events. */
 async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
-  const search = stream.search(range.filter, { backwards: true, limit: plan.last, turns: reader });
+  const search = stream.search(range.filter, { backwards: true, limit: plan.last, slices: reader });
   let missing = plan.last;
   let first: number | undefined;
   const onChunk = ({ count, lastId }: EncodedEvents): undefined => {

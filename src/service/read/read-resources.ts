@@ -12,7 +12,7 @@ export interface ScanThreads {
 
 /** The resources that all reads on a node share: CPU time slices, memory and worker threads. */
 export class ReadResources {
-  readonly turns = new TimeSlicer();
+  readonly slices = new TimeSlicer();
   /** The memory budget for log records, in bytes. */
   readonly records: WeightedSemaphore;
   /** Slots for concurrent namespace listings and traces. */
@@ -63,26 +63,26 @@ export class ReadResources {
 /** Tracks the node resources that one read uses. The read is cancelled when `signal` is aborted. */
 export class Reader implements TimeSlices {
   readonly signal: AbortSignal;
-  private readonly reading: ReadResources;
+  private readonly readResources: ReadResources;
   /** This reader's share of the memory budget for records. */
   private heldBytes = 0;
   private mayReserve = false;
 
-  constructor(reading: ReadResources, signal: AbortSignal) {
-    this.reading = reading;
+  constructor(readResources: ReadResources, signal: AbortSignal) {
+    this.readResources = readResources;
     this.signal = signal;
   }
 
   get threads(): ScanThreads | undefined {
-    return this.reading.threads;
+    return this.readResources.threads;
   }
 
   get isDue(): boolean {
-    return this.reading.turns.isDue;
+    return this.readResources.slices.isDue;
   }
 
   async next(): Promise<void> {
-    await this.reading.turns.next();
+    await this.readResources.slices.next();
     this.requireConnected();
   }
 
@@ -113,23 +113,23 @@ export class Reader implements TimeSlices {
     const taken = (): undefined => {
       this.heldBytes += LIMITS.readReservationBytes;
     };
-    return this.reading.records.take(LIMITS.readReservationBytes, this.signal)?.then(taken) ?? taken();
+    return this.readResources.records.take(LIMITS.readReservationBytes, this.signal)?.then(taken) ?? taken();
   }
 
   /** Runs a listing of namespaces. A node runs only a few at a time. */
   async withListing(list: () => Promise<void>): Promise<void> {
-    await this.reading.lists.take(1, this.signal);
+    await this.readResources.lists.take(1, this.signal);
     try {
       await list();
     } finally {
-      this.reading.lists.release(1);
+      this.readResources.lists.release(1);
     }
   }
 
   /** Adjusts the reservation to the actual size of the records. */
   hold(bytes: number): void {
-    if (bytes > this.heldBytes) this.reading.records.takeMore(bytes - this.heldBytes);
-    else if (bytes < this.heldBytes) this.reading.records.release(this.heldBytes - bytes);
+    if (bytes > this.heldBytes) this.readResources.records.takeMore(bytes - this.heldBytes);
+    else if (bytes < this.heldBytes) this.readResources.records.release(this.heldBytes - bytes);
     this.heldBytes = bytes;
   }
 }

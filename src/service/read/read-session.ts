@@ -72,7 +72,7 @@ export class ReadSession {
   /** Created on first use, because a short read needs none. */
   private get matching(): Search {
     const { filter, backwards, limit } = this.plan;
-    this.search ??= this.stream.search(filter, { backwards, limit, turns: this.reader });
+    this.search ??= this.stream.search(filter, { backwards, limit, slices: this.reader });
     return this.search;
   }
 
@@ -305,7 +305,7 @@ export class ReadSession {
       const stored =
         plan.consistency === 'local'
           ? stream.group.waitCommitted(next, reader.signal)
-          : stream.arrivals.reached(next, reader.signal);
+          : stream.commitWaiters.reached(next, reader.signal);
       if (plan.checkpoints && hasRetention(stream.state.settings)) {
         const last = logIndex(next - 1);
         // The last record may be a retention command that is not applied yet, and no other record may follow it.

@@ -16,7 +16,7 @@ export interface TailStep {
 
 /** The minimum number of tails for sharing. Below it, each tail reads independently. */
 const TAILS_MIN = 8;
-const TAILS_PER_TURN = 8;
+const TAILS_PER_ITERATION = 8;
 /** The minimum interval between steps, per tail. Writing to every socket on every commit would starve producers. */
 const PAUSE_MS_PER_TAIL = 0.4;
 
@@ -37,7 +37,7 @@ export class SharedTails {
   }
 
   private admit(): void {
-    for (let count = 0; count < TAILS_PER_TURN; count++) this.waiting.shift()?.();
+    for (let count = 0; count < TAILS_PER_ITERATION; count++) this.waiting.shift()?.();
     if (this.waiting.length > 0) setImmediate(() => this.admit());
   }
 

@@ -31,30 +31,30 @@ export class TraceUseCases {
   /** Lists an event followed by its descendants in stream order, or by its ancestors, nearest first. */
   readonly trace: IteratedCall<TraceRequest, TracePart>;
   private readonly streams: Streams;
-  private readonly reading: ReadResources;
+  private readonly readResources: ReadResources;
 
-  constructor(streams: Streams, reading: ReadResources, dispatcher: Dispatcher) {
+  constructor(streams: Streams, readResources: ReadResources, dispatcher: Dispatcher) {
     this.streams = streams;
-    this.reading = reading;
+    this.readResources = readResources;
     this.trace = iterated(dispatcher.registerStreaming(OPERATIONS.trace, (...call) => this.traceHere(...call)));
   }
 
   private async traceHere({ scope, sink, signal }: StreamingContext<TracePart>, request: TraceRequest): Promise<void> {
-    const { reading, streams } = this;
-    reading.enter();
+    const { readResources, streams } = this;
+    readResources.enter();
     try {
       const stream = await findStream(streams, request.stream);
       const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
       const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
-      const reader = new Reader(reading, signal);
+      const reader = new Reader(readResources, signal);
       const { index: through } = await committedEnd(stream);
       const event = await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
       const trace = { event, maxDepth, stream, reader, scope };
       const pages = request.up === true ? upwards(trace) : downwards(trace, through);
-      const parts = asOneList(limited(pages, limit), reading, signal);
+      const parts = asOneList(limited(pages, limit), readResources, signal);
       for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
     } finally {
-      reading.leave();
+      readResources.leave();
     }
   }
 }

@@ -144,11 +144,11 @@ export class Catalogue {
     const over = new AbortController();
     const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
     const isEnough = (): boolean => 2 * left.size <= voters;
-    const asking = holders.map(async (actor) => {
+    const requests = holders.map(async (actor) => {
       if (await this.hasCaughtUp(caller, { stream, actor }, over.signal)) left.delete(actor);
       if (isEnough()) over.abort();
     });
-    await Promise.race([Promise.all(asking), once(over.signal, 'abort')]).finally(() => clearTimeout(late));
+    await Promise.race([Promise.all(requests), once(over.signal, 'abort')]).finally(() => clearTimeout(late));
     if (isEnough()) return;
     throw new FlotillaError(
       'OUTCOME_UNKNOWN',

@@ -45,7 +45,7 @@ import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHin
 export interface EventUseCasesOptions {
   readonly streams: Streams;
   readonly metrics: Metrics;
-  readonly reading: ReadResources;
+  readonly readResources: ReadResources;
   readonly admission: AppendAdmission;
   readonly dispatcher: Dispatcher;
   readonly view: () => Pick<MembersView, 'cluster'>;
@@ -184,10 +184,10 @@ export class EventUseCases {
   }
 
   private async getHere({ scope, signal = NEVER }: CallContext, request: GetRequest): Promise<Event> {
-    const { admission, streams, reading } = this.options;
+    const { admission, streams, readResources } = this.options;
     admission.requireOpen();
     const stream = await findStream(streams, request.stream);
-    const reader = new Reader(reading, signal);
+    const reader = new Reader(readResources, signal);
     return await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
   }
 
@@ -201,7 +201,7 @@ export class EventUseCases {
     request: ReadRequest,
   ): Promise<void> {
     const { channel = '', snapshotKey = '' } = request;
-    const { admission, streams, reading, metrics } = this.options;
+    const { admission, streams, readResources, metrics } = this.options;
     admission.requireOpen();
     const stream =
       request.spread === undefined
@@ -230,7 +230,7 @@ export class EventUseCases {
         stream,
         plan: chosen,
         sink,
-        reader: new Reader(reading, ended),
+        reader: new Reader(readResources, ended),
         tails: this.tails,
         onSent,
       }).run(snapshot, targets);
@@ -242,7 +242,7 @@ export class EventUseCases {
     metrics.readStreams.inc();
     try {
       await withLeaderHint(streams, stream, () =>
-        reading.admit(() => (channel === '' ? send(plan, signal) : subscribe())),
+        readResources.admit(() => (channel === '' ? send(plan, signal) : subscribe())),
       );
     } finally {
       metrics.readStreams.dec();

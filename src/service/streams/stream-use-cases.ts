@@ -57,7 +57,7 @@ export interface NamespaceSummary {
 
 export interface StreamUseCasesOptions {
   readonly streams: Streams;
-  readonly reading: ReadResources;
+  readonly readResources: ReadResources;
   readonly dispatcher: Dispatcher;
   /** The list of streams and their placement. */
   readonly catalogue: Catalogue;
@@ -77,12 +77,12 @@ export class StreamUseCases {
   readonly previewRetention: Call<StreamChange, proto.PreviewRetentionResponse>;
   private readonly replicasByLeader: Call<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
-  private readonly reading: ReadResources;
+  private readonly readResources: ReadResources;
   private readonly catalogue: Catalogue;
 
-  constructor({ streams, reading, dispatcher, catalogue }: StreamUseCasesOptions) {
+  constructor({ streams, readResources, dispatcher, catalogue }: StreamUseCasesOptions) {
     this.streams = streams;
-    this.reading = reading;
+    this.readResources = readResources;
     this.catalogue = catalogue;
     this.show = dispatcher.register(OPERATIONS.getStream, ({ caller }, request) => this.showHere(caller, request));
     this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) =>
@@ -143,8 +143,8 @@ export class StreamUseCases {
     { scope, sink, signal }: StreamingContext<readonly NamespaceSummary[]>,
     request: NamespacesRequest,
   ): Promise<void> {
-    const { reading, streams } = this;
-    reading.enter();
+    const { readResources, streams } = this;
+    readResources.enter();
     try {
       const { after = '', limit = 0 } = request;
       const stream = await findStream(streams, request.stream);
@@ -154,15 +154,15 @@ export class StreamUseCases {
       // Catch up with a majority first, because a lagging replica could list namespaces that other replicas have
       // removed.
       await committedEnd(stream);
-      await reading.lists.take(1, signal);
+      await readResources.lists.take(1, signal);
       try {
-        const rows = stream.namespaces({ namespaces, after }, new Reader(reading, signal));
+        const rows = stream.namespaces({ namespaces, after }, new Reader(readResources, signal));
         for await (const page of pagesOf(rows, limit)) await sink.send(page);
       } finally {
-        reading.lists.release(1);
+        readResources.lists.release(1);
       }
     } finally {
-      reading.leave();
+      readResources.leave();
     }
   }
 }

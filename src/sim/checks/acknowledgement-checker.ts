@@ -3,7 +3,7 @@ import { type AppendCondition, isSystemNamespace, NO_PRODUCER, type ProducerStam
 import type { Proposed } from '../../machine/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
-import type { Figures } from '../figures.js';
+import type { SimulationStats } from '../stats.js';
 import { CONDITION_REJECTIONS, ConditionHistory } from './condition-history.js';
 import { ProducerHistory, SEQUENCE_REJECTIONS } from './producer-history.js';
 import { Violation } from './violation.js';
@@ -41,14 +41,14 @@ interface Batch {
 export class AcknowledgementChecker {
   /** All batches by body checksum, which the workloads keep unique. */
   private readonly batches = new Map<number, Batch>();
-  private readonly figures: Figures;
+  private readonly stats: SimulationStats;
   private readonly producers = new ProducerHistory();
   private readonly conditions = new ConditionHistory();
   private nextCounter = 1;
   private acknowledgedUpTo = 0;
 
-  constructor(figures: Figures) {
-    this.figures = figures;
+  constructor(stats: SimulationStats) {
+    this.stats = stats;
   }
 
   isNew(body: PackedBody): boolean {
@@ -57,7 +57,7 @@ export class AcknowledgementChecker {
 
   /** Records an attempt to append a batch, including a retry. */
   sent(body: PackedBody, conditions: readonly AppendCondition[] = []): void {
-    this.figures.produced++;
+    this.stats.produced++;
     if (conditions.length > 0) this.conditions.sent(body, conditions);
     const fresh: Batch = {
       body,
@@ -118,9 +118,9 @@ export class AcknowledgementChecker {
 
   acknowledged(body: PackedBody, receipt: Proposed): void {
     const batch = this.batchOf(body);
-    this.figures.acknowledged++;
+    this.stats.acknowledged++;
     batch.inFlight--;
-    if (batch.fate === 'acknowledged') this.figures.knownAgain++;
+    if (batch.fate === 'acknowledged') this.stats.knownAgain++;
     batch.fate = 'acknowledged';
     const { firstCounter } = receipt;
     if (batch.place === undefined || placeText(batch.place) !== placeText(receipt))
@@ -139,7 +139,7 @@ export class AcknowledgementChecker {
 
   /** Checks the response to opening a named producer. `before` is its number of committed batches at the request. */
   opened(producer: OpenedProducer, before: number): void {
-    this.figures.producersOpened++;
+    this.stats.producersOpened++;
     this.producers.checkOpenResponse(producer, before);
   }
 
@@ -155,14 +155,14 @@ export class AcknowledgementChecker {
     if (!(error instanceof FlotillaError)) throw new Violation('errors have a code', String(error));
     if (error.code === 'OUTCOME_UNKNOWN') {
       batch.doubtful = true;
-      this.figures.unknownOutcomes++;
+      this.stats.unknownOutcomes++;
       return;
     }
     if (stamp.producer !== 0 && SEQUENCE_REJECTIONS.has(error.code)) {
-      this.figures.sequenceRefusals++;
+      this.stats.sequenceRefusals++;
       this.producers.refused(stamp, body, error, before);
     } else if (CONDITION_REJECTIONS.has(error.code)) {
-      this.figures.conditionsBroken++;
+      this.stats.conditionsBroken++;
       this.conditions.refused(body, error);
     } else if (!REJECTIONS.has(error.code)) {
       throw new Violation('errors have a code', `a producer received ${error.code}: ${error.message}`);
@@ -188,10 +188,10 @@ function placeText({ firstCounter, actor, index, term }: Proposed): string {
 }
 
 /** A read index must cover everything that was committed before the read started (Raft dissertation, section 6.4). */
-export function requireFresh(asked: number, confirmed: LogIndex): void {
-  if (confirmed < asked)
+export function requireFresh(committedAtStart: number, confirmed: LogIndex): void {
+  if (confirmed < committedAtStart)
     throw new Violation(
       'consistent reads are linearizable',
-      `a read was confirmed at ${confirmed}, but ${asked} was committed before it started`,
+      `a read was confirmed at ${confirmed}, but ${committedAtStart} was committed before it started`,
     );
 }

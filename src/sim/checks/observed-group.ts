@@ -1,16 +1,16 @@
 import type { ActorId, GroupId, Term } from '../../base/index.js';
 import { isJoint, leaderOf, membersOf } from '../../raft/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { Figures } from '../figures.js';
 import type { CommittedHistory, Invariant } from '../invariants/index.js';
 import type { Packet } from '../runtime/process.js';
+import type { SimulationStats } from '../stats.js';
 import { type KnownRecords, ObservedReplica, type RunningGroup } from './observed-replica.js';
 
 export interface ObservedGroupOptions {
   readonly id: GroupId;
   readonly history: CommittedHistory;
   readonly invariants: readonly Invariant[];
-  readonly figures: Figures;
+  readonly stats: SimulationStats;
 }
 
 /** Observes one Raft group's replicas and committed history, and checks its invariants. */
@@ -78,12 +78,12 @@ export class ObservedGroup {
     const replica = this.replicaOf(actor);
     const { group } = replica;
     if (group === undefined) return false;
-    const { figures, invariants } = this.options;
+    const { stats, invariants } = this.options;
     for (const invariant of invariants) invariant.stepped?.(replica, this.replicas);
-    figures.truncations += replica.truncations;
-    figures.snapshots += replica.snapshots;
-    if (group.isQuiesced && !replica.isQuiesced) figures.quiesced++;
-    if (group.begin.index > replica.beginIndex) figures.cuts++;
+    stats.truncations += replica.truncations;
+    stats.snapshots += replica.snapshots;
+    if (group.isQuiesced && !replica.isQuiesced) stats.quiesced++;
+    if (group.begin.index > replica.beginIndex) stats.cuts++;
     replica.truncations = 0;
     replica.snapshots = 0;
     replica.isQuiesced = group.isQuiesced;
@@ -92,7 +92,7 @@ export class ObservedGroup {
     replica.configurationBefore = group.membership;
     if (group.role !== 'leader' || this.leaders.has(group.term)) return false;
     this.leaders.add(group.term);
-    figures.elections++;
+    stats.elections++;
     return true;
   }
 }

@@ -135,9 +135,9 @@ export class ObservedReplica {
   recovered({ hardState, tail, replica }: RecoveredGroup): boolean {
     if (replica !== this.replicaId) this.replaceWith(replica);
     const property = 'confirmed writes survive crashes';
-    const asked = this.writing.flatMap((request) => request.hardState ?? []);
+    const requested = this.writing.flatMap((request) => request.hardState ?? []);
     if (
-      ![this.storedHardState, ...asked].some((each) => each.term === hardState.term && each.vote === hardState.vote)
+      ![this.storedHardState, ...requested].some((each) => each.term === hardState.term && each.vote === hardState.vote)
     ) {
       throw new Violation(
         property,

@@ -1,11 +1,11 @@
 import type { ActorId } from '../../base/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { ObservedGroup } from '../checks/observed-group.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
 /** The hosts whose disk the cluster can currently afford to lose. There are none while a node is down. */
-export function spareableHosts(cluster: Cluster, staying: ActorId[]): SimulatedHost[] {
+export function spareableHosts(cluster: SimulatedCluster, staying: ActorId[]): SimulatedHost[] {
   const hosts = [...cluster.hosts.values()];
   if (hosts.some(({ stream }) => stream === undefined)) return [];
   const groups = [cluster.streamGroup, cluster.clusterGroup];
@@ -13,7 +13,12 @@ export function spareableHosts(cluster: Cluster, staying: ActorId[]): SimulatedH
 }
 
 /** Whether the other replicas are a quorum without `actor` in every configuration that may be in effect. */
-export function canSpare(cluster: Cluster, observed: ObservedGroup, actor: ActorId, staying: ActorId[]): boolean {
+export function canSpare(
+  cluster: SimulatedCluster,
+  observed: ObservedGroup,
+  actor: ActorId,
+  staying: ActorId[],
+): boolean {
   // Members leave one at a time and in any order, so the corrupted node may be the last to leave.
   const others = staying.filter((each) => each !== actor);
   const spares = (half: readonly ActorId[]): boolean =>

@@ -2,9 +2,9 @@ import { type ActorId, actorId, type Random, seededRandom } from '../../base/ind
 import { type Configuration, majorityOf } from '../../raft/index.js';
 import type { ClockChecks } from '../../raft-group/index.js';
 import { pick } from '../draws.js';
-import type { Figures } from '../figures.js';
 import { AppendTimes, type TrueTime } from '../invariants/index.js';
 import type { EventQueue } from '../runtime/time.js';
+import type { SimulationStats } from '../stats.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** The maximum error of a clock that counts as correct. */
@@ -19,27 +19,27 @@ export const SIMULATED_CLOCK_CHECKS: ClockChecks = { pollMs: 600, readingMs: 300
  * of its clock is never attributed to a correct clock. Uses a separate random stream.
  */
 export class ClockFaults implements TrueTime {
-  readonly births = new AppendTimes();
+  readonly appendTimes = new AppendTimes();
   readonly errorMs = SIMULATED_CLOCK_CHECKS.toleranceMs + 4 * JITTER_MS;
   private readonly random: Random;
   private readonly faultyOffsetsMs = new Map<ActorId, number>();
   private readonly queue: EventQueue;
-  private readonly figures: Figures;
+  private readonly stats: SimulationStats;
   private calm = false;
 
   constructor(options: {
     readonly seed: number;
     readonly founders: number;
     readonly queue: EventQueue;
-    readonly figures: Figures;
+    readonly stats: SimulationStats;
   }) {
     this.random = seededRandom((options.seed ^ 0x5eed_c10c) >>> 0);
     this.queue = options.queue;
-    this.figures = options.figures;
+    this.stats = options.stats;
     const kind = this.random();
     // In some runs, a majority of the clocks may be wrong.
-    const most = kind < 0.4 ? options.founders : majorityOf(options.founders) - 1;
-    const count = kind < 0.3 ? 0 : 1 + Math.floor(this.random() * most);
+    const max = kind < 0.4 ? options.founders : majorityOf(options.founders) - 1;
+    const count = kind < 0.3 ? 0 : 1 + Math.floor(this.random() * max);
     const first = Math.floor(this.random() * options.founders);
     for (let chosen = 0; chosen < count; chosen++)
       this.faultyOffsetsMs.set(actorId(1 + ((first + chosen) % options.founders)), 0);
@@ -60,7 +60,7 @@ export class ClockFaults implements TrueTime {
   }
 
   agedOut(): void {
-    this.figures.agedOut++;
+    this.stats.agedOut++;
   }
 
   /** The offset of a host's wall clock from true time. Positive means ahead. */
@@ -86,7 +86,7 @@ export class ClockFaults implements TrueTime {
     if (this.calm) return;
     this.queue.after(200 + this.random() * 3000, () => this.act());
     this.faultyOffsetsMs.set(pick(this.random, this.faultyOffsetsMs.keys()), this.nextOffsetMs());
-    this.figures.clocksSet++;
+    this.stats.clocksSet++;
   }
 
   private nextOffsetMs(): number {

@@ -5,7 +5,7 @@ import type { CallContext } from '../../rpc/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { NodeKey, SUPPORTED_VERSIONS } from '../../wire/index.js';
 import { between, pick } from '../draws.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { PlantedBug } from '../runtime/cluster-options.js';
 import type { Process } from '../runtime/process.js';
 import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
@@ -15,12 +15,12 @@ import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-h
  * server's real handshake and, if accepted, sends a harmful Raft message. The handshake must always reject it.
  */
 export class Outsiders {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private readonly bug: PlantedBug | undefined;
   private readonly own = NodeKey.generate();
 
-  constructor(cluster: Cluster, random: Random, bug: PlantedBug | undefined) {
+  constructor(cluster: SimulatedCluster, random: Random, bug: PlantedBug | undefined) {
     this.cluster = cluster;
     this.random = random;
     this.bug = bug;
@@ -43,9 +43,9 @@ export class Outsiders {
     const message = this.forged(target);
     if (target === victim || message === undefined) return;
     const isAccepted = this.bug?.acceptsOutsiders === true || (await this.isAuthenticated(target, victim));
-    if (!isAccepted) cluster.figures.outsidersRefused++;
+    if (!isAccepted) cluster.stats.outsidersRefused++;
     else
-      cluster.turns.inputAfter(1, target, (process: Process) =>
+      cluster.scheduler.inputAfter(1, target, (process: Process) =>
         process.receive({
           from: victim.actor,
           identity: victim.identity,

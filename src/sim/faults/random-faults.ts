@@ -1,5 +1,5 @@
 import type { ActorId } from '../../base/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Clients } from '../workloads/clients.js';
 import type { Operators } from '../workloads/operators.js';
@@ -23,7 +23,7 @@ const DAMAGE_TRIES = 20;
 const DAMAGE_RETRY_MS = 50;
 
 export interface RandomFaultsOptions {
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   readonly clients: Clients;
   readonly operators: Operators;
   readonly gapMsMax: number;
@@ -40,7 +40,7 @@ export interface RandomFaultsOptions {
 
 /** Injects random crashes, pauses, partitions and disk faults, along with operator actions that compound them. */
 export class RandomFaults {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly options: RandomFaultsOptions;
   private readonly table: readonly Fault[];
   private readonly weights: number;
@@ -115,7 +115,7 @@ export class RandomFaults {
   /** Restarts a node gracefully, after flushing and closing its storage. */
   private restart(host: SimulatedHost): void {
     const { cluster } = this;
-    cluster.turns.inputAfter(0, host, (process) => {
+    cluster.scheduler.inputAfter(0, host, (process) => {
       const end = (): void => {
         if (host.process !== process) return;
         cluster.crash(host, false);
@@ -180,7 +180,7 @@ export class RandomFaults {
     }
     cluster.crash(host, false);
     if (corrupt(host.disk, cluster.random) !== undefined) {
-      cluster.figures.damages++;
+      cluster.stats.damages++;
       host.condition = 'damaged';
     }
     cluster.restartAfter(cluster.between(10, 200), host);

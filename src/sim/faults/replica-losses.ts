@@ -3,7 +3,7 @@ import { FlotillaError, type GroupId, type Random } from '../../base/index.js';
 import { CLUSTER_GROUP } from '../../cluster/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { between, pick } from '../draws.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Operators } from '../workloads/operators.js';
 import { canSpare } from './can-spare.js';
@@ -16,20 +16,20 @@ const VITAL_FILES = ['hard-state', 'marker', 'segments', ''];
  * without an operator. The two groups may lose replicas on different nodes at once.
  */
 export class ReplicaLosses {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly operators: Operators;
   private readonly random: Random;
-  private readonly healing = new Map<GroupId, SimulatedHost>();
+  private readonly recovering = new Map<GroupId, SimulatedHost>();
 
-  constructor(cluster: Cluster, operators: Operators, random: Random) {
+  constructor(cluster: SimulatedCluster, operators: Operators, random: Random) {
     this.cluster = cluster;
     this.operators = operators;
     this.random = random;
   }
 
   /** Whether a lost replica has no voting replacement yet. */
-  get isHealing(): boolean {
-    return this.healing.size > 0;
+  get isRecovering(): boolean {
+    return this.recovering.size > 0;
   }
 
   begin(): void {
@@ -52,12 +52,12 @@ export class ReplicaLosses {
   private act(): void {
     const { cluster, random } = this;
     this.begin();
-    for (const [group, host] of this.healing) this.checkHealed(group, host);
+    for (const [group, host] of this.recovering) this.checkRecovered(group, host);
     if (cluster.calm || this.operators.broken !== undefined) return;
     const group = random() < 0.6 ? DEFAULT_GROUP : CLUSTER_GROUP;
     const host = this.victimIn(group);
     if (host === undefined || !host.hasGroups) return;
-    this.healing.set(group, host);
+    this.recovering.set(group, host);
     if (random() < 0.5 || host.stream === undefined || host.pausedUntilMs > cluster.queue.nowMs)
       this.destroy(host, group);
     else host.storage?.quarantine.contain(group, new FlotillaError('DATA_LOSS', 'simulated corruption'));
@@ -70,7 +70,7 @@ export class ReplicaLosses {
    */
   private victimIn(group: GroupId): SimulatedHost | undefined {
     const { cluster, random } = this;
-    if (this.healing.has(group)) return random() < 0.1 ? this.healing.get(group) : undefined;
+    if (this.recovering.has(group)) return random() < 0.1 ? this.recovering.get(group) : undefined;
     const observed = cluster.observed(group);
     if (cluster.state.members.length === 0 || random() < 0.5) return undefined;
     const { actor } = (random() < 0.4 && observed.leader) || pick(random, cluster.state.members);
@@ -84,12 +84,12 @@ export class ReplicaLosses {
     this.cluster.restartAfter(between(this.random, 1, 40), host);
   }
 
-  private checkHealed(group: GroupId, { actor, stream, storage }: SimulatedHost): void {
+  private checkRecovered(group: GroupId, { actor, stream, storage }: SimulatedHost): void {
     if (this.cluster.hosts.has(actor)) {
       if (stream === undefined || storage?.quarantine.notes.has(group) || storage?.quarantine.isMarkedCorrupt(group))
         return;
-      this.cluster.figures.rejoins++;
+      this.cluster.stats.rejoins++;
     }
-    this.healing.delete(group);
+    this.recovering.delete(group);
   }
 }

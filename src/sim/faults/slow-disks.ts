@@ -1,13 +1,13 @@
 import type { Random } from '../../base/index.js';
 import { between, pick } from '../draws.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
-const DELAY_MS_LEAST = 50;
+const DELAY_MS_MIN = 50;
 const DELAY_MS_MAX = 1000;
 /** A slow disk delays every Nth fsync, with N in this range. */
-const EVERY_LEAST = 3;
-const EVERY_MOST = 13;
+const EVERY_MIN = 3;
+const EVERY_MAX = 13;
 
 /**
  * Delays occasional fsyncs on otherwise fast disks. A node then learns that records are committed before they are
@@ -17,10 +17,10 @@ const EVERY_MOST = 13;
  * random stream, so that it does not affect runs without slow disks.
  */
 export class SlowDisks {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
   }
@@ -48,13 +48,13 @@ export class SlowDisks {
 
   /** Starts delaying every Nth fsync of a host. */
   private slow(host: SimulatedHost): SimulatedHost {
-    const { figures } = this.cluster;
-    const every = between(this.random, EVERY_LEAST, EVERY_MOST);
+    const { stats } = this.cluster;
+    const every = between(this.random, EVERY_MIN, EVERY_MAX);
     let syncs = 0;
     host.disk.faults.syncDelayMs = () => {
       if (++syncs % every !== 0) return 0;
-      figures.slowSyncs++;
-      return between(this.random, DELAY_MS_LEAST, DELAY_MS_MAX);
+      stats.slowSyncs++;
+      return between(this.random, DELAY_MS_MIN, DELAY_MS_MAX);
     };
     return host;
   }

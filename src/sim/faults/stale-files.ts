@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import type { ActorId, Random } from '../../base/index.js';
 import { between, pick } from '../draws.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Inode, SimulatedDirectory } from '../runtime/disk-tree.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Clients } from '../workloads/clients.js';
@@ -28,13 +28,13 @@ interface Copy {
  * copy or lose no data.
  */
 export class StaleFiles {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly operators: Operators;
   private readonly clients: Clients;
   private readonly random: Random;
   private readonly copies = new Map<ActorId, Copy[]>();
 
-  constructor(cluster: Cluster, operators: Operators, clients: Clients, random: Random) {
+  constructor(cluster: SimulatedCluster, operators: Operators, clients: Clients, random: Random) {
     this.cluster = cluster;
     this.operators = operators;
     this.clients = clients;
@@ -51,7 +51,7 @@ export class StaleFiles {
     this.begin();
     const host = pick(random, cluster.hosts.values());
     if (host.hasGroups && random() < 0.5) this.takeCopy(host);
-    if (operators.broken !== undefined || cluster.replicaLosses?.isHealing === true) return;
+    if (operators.broken !== undefined || cluster.replicaLosses?.isRecovering === true) return;
     const spareable = spareableHosts(cluster, operators.staying).filter(({ actor }) => this.copies.has(actor));
     const restarted = spareable.filter((each) => this.staleCopiesOf(each).length > 0);
     // A copy is most dangerous if it lacks records that the node has acknowledged.
@@ -102,8 +102,8 @@ export class StaleFiles {
       parent.sync();
       host.stalePaths.push(each);
     }
-    cluster.figures.staleFiles++;
-    if (JOURNAL.test(path)) cluster.figures.staleJournals++;
+    cluster.stats.staleFiles++;
+    if (JOURNAL.test(path)) cluster.stats.staleJournals++;
     host.condition = 'damaged';
     // Some stale files are only found by a read.
     for (let reads = 0; reads < 8; reads++) cluster.after(between(random, 100, 1500), () => this.clients.read(host));

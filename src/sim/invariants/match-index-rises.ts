@@ -15,11 +15,11 @@ export function matchIndexRises(): Invariant {
       known.set(actor, { term: group.term, matches });
       if (before?.term !== group.term) return;
       for (const [peer, index] of matches) {
-        const least = before.matches.get(peer) ?? 0;
-        if (index < least)
+        const min = before.matches.get(peer) ?? 0;
+        if (index < min)
           throw new Violation(
             property,
-            `match index of node ${peer} on leader ${actor} in term ${group.term} decreased from ${least} to ${index}`,
+            `match index of node ${peer} on leader ${actor} in term ${group.term} decreased from ${min} to ${index}`,
           );
       }
     },

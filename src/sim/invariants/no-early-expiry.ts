@@ -16,30 +16,30 @@ interface AppendTime {
 
 /** The true times at which records were appended. */
 export class AppendTimes {
-  private readonly births = new Map<number, AppendTime>();
+  private readonly appendTimes = new Map<number, AppendTime>();
   /** The last record appended while a majority had faulty clocks. Records up to it are not checked. */
   private distrustedIndex = 0;
 
-  add({ checksum, index }: LogRecord, birth: AppendTime): void {
-    this.births.set(checksum, birth);
-    if (!birth.isTrusted) this.distrustedIndex = Math.max(this.distrustedIndex, index);
+  add({ checksum, index }: LogRecord, appendTime: AppendTime): void {
+    this.appendTimes.set(checksum, appendTime);
+    if (!appendTime.isTrusted) this.distrustedIndex = Math.max(this.distrustedIndex, index);
   }
 
   /** Returns undefined if the record is unknown. */
   ageMs({ checksum }: LogRecord, nowMs: number): number | undefined {
-    const birth = this.births.get(checksum);
-    return birth && nowMs - birth.atMs;
+    const appendTime = this.appendTimes.get(checksum);
+    return appendTime && nowMs - appendTime.atMs;
   }
 
   /** Returns undefined if the record is unknown or exempt from the check. */
   appendedMs({ checksum, index }: LogRecord): number | undefined {
-    return index > this.distrustedIndex ? this.births.get(checksum)?.atMs : undefined;
+    return index > this.distrustedIndex ? this.appendTimes.get(checksum)?.atMs : undefined;
   }
 }
 
 /** The simulation's true time, and its knowledge of which clocks are correct. */
 export interface TrueTime {
-  readonly births: AppendTimes;
+  readonly appendTimes: AppendTimes;
   /** The tolerated error in an event's age. */
   readonly errorMs: number;
   nowMs(): number;
@@ -54,7 +54,7 @@ export interface TrueTime {
  * clock both when it is appended and when it is deleted.
  */
 export function noEarlyExpiry(time: TrueTime): Invariant {
-  const { births } = time;
+  const { appendTimes } = time;
   const property = 'no event expires early';
   let recentSettings: { readonly settings: StreamSettings; untilMs: number }[] = [];
 
@@ -70,7 +70,7 @@ export function noEarlyExpiry(time: TrueTime): Invariant {
   const judge = (node: ObservedReplica, record: LogRecord): void => {
     const { firstCounter } = decodeLogBegin(record.payload);
     const youngest = node.records.findLast((each) => each.kind === 'events' && each.firstCounter < firstCounter);
-    const appendedMs = youngest === undefined ? undefined : births.appendedMs(youngest);
+    const appendedMs = youngest === undefined ? undefined : appendTimes.appendedMs(youngest);
     if (youngest === undefined || appendedMs === undefined) return;
     const ageMs = time.nowMs() - appendedMs;
     const isOld = recentSettings.some(
@@ -100,7 +100,7 @@ export function noEarlyExpiry(time: TrueTime): Invariant {
       for (let index = node.changedFrom; index <= node.records.length; index++) {
         const record = node.records[index - 1];
         if (record === undefined || record.term !== stream.group.term) continue;
-        births.add(record, { atMs: time.nowMs(), isTrusted });
+        appendTimes.add(record, { atMs: time.nowMs(), isTrusted });
         if (record.kind === 'log-begin' && isTrusted) judge(node, record);
       }
     },

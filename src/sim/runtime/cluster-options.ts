@@ -2,7 +2,7 @@ import type { Random } from '../../base/index.js';
 import type { PersistRequest } from '../../raft-group/index.js';
 import type { LevelStorage, StorageOptions } from '../../storage/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { Figures } from '../figures.js';
+import type { SimulationStats } from '../stats.js';
 import type { Packet } from './process.js';
 
 /**
@@ -32,7 +32,7 @@ export interface PlantedBug {
   readonly acceptsOutsiders?: boolean;
 }
 
-export interface ClusterOptions {
+export interface SimulatedClusterOptions {
   readonly seed: number;
   readonly random: Random;
   readonly founders: number;
@@ -45,6 +45,6 @@ export interface ClusterOptions {
   readonly sparseHeartbeats?: boolean;
   /** Whether all small appends go through the journal. Two Raft groups would not use it otherwise. */
   readonly usesJournal?: boolean;
-  readonly figures: Figures;
+  readonly stats: SimulationStats;
   readonly bug: PlantedBug | undefined;
 }

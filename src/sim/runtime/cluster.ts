@@ -24,9 +24,9 @@ import { Violation } from '../checks/violation.js';
 import { between, pick } from '../draws.js';
 import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
 import { FaultyLinks } from '../faults/faulty-links.js';
-import { type Figures, noFigures } from '../figures.js';
 import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
-import type { ClusterOptions } from './cluster-options.js';
+import { emptyStats, type SimulationStats } from '../stats.js';
+import type { SimulatedClusterOptions } from './cluster-options.js';
 import { type Host, type NodeMessage, Process, ProcessScheduler } from './process.js';
 import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
 import { EventQueue, HostClock } from './time.js';
@@ -42,11 +42,11 @@ export const SETTINGS: Settings = {
 const RETENTION_CHECK_MS = 40;
 
 /** The simulated hosts, their processes and the network between them, all driven by one event queue. */
-export class Cluster {
+export class SimulatedCluster {
   readonly queue = new EventQueue();
-  readonly turns = new ProcessScheduler(this.queue);
+  readonly scheduler = new ProcessScheduler(this.queue);
   readonly random: Random;
-  readonly figures: Figures;
+  readonly stats: SimulationStats;
   readonly links: FaultyLinks;
   readonly hosts = new Map<ActorId, SimulatedHost>();
   readonly acknowledgements: AcknowledgementChecker;
@@ -59,13 +59,13 @@ export class Cluster {
   /** Whether fault injection has stopped. */
   calm = false;
   /** Undefined if a node with a corrupt replica is replaced as a whole, as before cluster version 4. */
-  replicaLosses: { readonly isHealing: boolean } | undefined;
+  replicaLosses: { readonly isRecovering: boolean } | undefined;
   private lastReplicaId = 0;
   /** A hash of the whole execution, for checking determinism. */
   traceHash = 0;
   /** Called when a node has become leader of the stream. */
   onElected: (host: SimulatedHost) => void = () => undefined;
-  private readonly options: ClusterOptions;
+  private readonly options: SimulatedClusterOptions;
   private readonly founders: Membership;
   /** The state after applying the committed records of group 0. */
   private readonly machine = ClusterMachine.initial();
@@ -76,20 +76,20 @@ export class Cluster {
   private deferred: (() => void)[] = [];
   private violation: unknown;
 
-  constructor(options: ClusterOptions) {
-    const { random, figures } = options;
+  constructor(options: SimulatedClusterOptions) {
+    const { random, stats } = options;
     this.options = options;
     this.random = random;
-    this.figures = figures;
-    this.acknowledgements = new AcknowledgementChecker(figures);
+    this.stats = stats;
+    this.acknowledgements = new AcknowledgementChecker(stats);
     this.clocks = new ClockFaults({ ...options, queue: this.queue });
     const ofStream = new CommittedHistory((record) => this.committed(record));
     const ofCluster = new CommittedHistory((record) => this.clusterChanged(record));
     this.streamGroup = this.observe(DEFAULT_GROUP, ofStream, invariantsOfStream(ofStream, this.clocks));
     this.clusterGroup = this.observe(CLUSTER_GROUP, ofCluster, []);
-    const { queue, turns, hosts } = this;
+    const { queue, scheduler, hosts } = this;
     const onReceived = (envelope: NodeMessage, process: Process): void => this.received(envelope, process);
-    this.links = new FaultyLinks({ random, queue, turns, hosts, onReceived });
+    this.links = new FaultyLinks({ random, queue, scheduler, hosts, onReceived });
     const members = Array.from({ length: options.founders }, (_, position) => memberOf(position + 1));
     this.founders = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
     for (let made = 0; made < options.founders + options.spares; made++) this.addHost();
@@ -104,7 +104,7 @@ export class Cluster {
 
   /** Checks the effects of the last event and its continuations. Throws the first violation. */
   afterEvent(): void {
-    const touched = this.turns.takeTouched();
+    const touched = this.scheduler.takeTouched();
     if (touched !== undefined) this.inspect(touched);
     for (const check of this.deferred.splice(0)) check();
     if (this.violation !== undefined) throw this.violation;
@@ -157,7 +157,7 @@ export class Cluster {
     const process: Process = new Process({
       ...this.options,
       host,
-      turns: this.turns,
+      scheduler: this.scheduler,
       clockOn: (schedule) =>
         new HostClock({
           queue: this.queue,
@@ -203,9 +203,9 @@ export class Cluster {
   /** Kills a host's process. If `power` is set, unsynced writes can also be lost. */
   crash(host: SimulatedHost, power: boolean): void {
     if (host.process === undefined) return;
-    this.figures.crashes++;
+    this.stats.crashes++;
     this.end(host);
-    if (host.disk.crash(power)) this.figures.lostWrites++;
+    if (host.disk.crash(power)) this.stats.lostWrites++;
     this.links.notifyExit(host);
   }
 
@@ -262,7 +262,7 @@ export class Cluster {
       });
       const replicas = this.replicasOf(host.actor);
       const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
-      if (lost.includes(true)) this.figures.lostWrites++;
+      if (lost.includes(true)) this.stats.lostWrites++;
       const { cluster, streams } = process.loadGroups(observedStorage(storage, process, replicas, bug?.storing));
       this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'default stream not found'));
       this.clusterGroup.started(host.actor, cluster.group);
@@ -281,7 +281,7 @@ export class Cluster {
       missing: (stored) => (host.hasGroups ? missingGroups(stored) : []),
       newReplicaId: () => ++this.lastReplicaId,
       onQuarantined: (group) => {
-        this.figures.quarantines++;
+        this.stats.quarantines++;
         this.observed(group).replicaOf(host.actor).ended();
       },
     };
@@ -307,10 +307,10 @@ export class Cluster {
     if (error instanceof ClusterReplicaLost) {
       this.restartAfter(1, host);
     } else if (code === 'DATA_LOSS' && host.condition !== 'whole') {
-      this.figures.damagesRefused++;
+      this.stats.damagesRefused++;
       host.condition = 'lost';
     } else if (isDiskFailure(error)) {
-      this.figures.failStops++;
+      this.stats.failStops++;
       this.restartAfter(this.between(10, 400), host);
     } else {
       this.violation ??=
@@ -325,7 +325,7 @@ export class Cluster {
   private observe(id: GroupId, history: CommittedHistory, more: readonly Invariant[]): ObservedGroup {
     const kind = present(GROUPS.get(id), 'Raft group has no state machine');
     const invariants = [...invariantsOfGroup(history, kind, SETTINGS.electionTimeoutMs), ...more];
-    return new ObservedGroup({ id, history, invariants, figures: id === DEFAULT_GROUP ? this.figures : noFigures() });
+    return new ObservedGroup({ id, history, invariants, stats: id === DEFAULT_GROUP ? this.stats : emptyStats() });
   }
 
   observed(group: GroupId): ObservedGroup {
@@ -337,10 +337,10 @@ export class Cluster {
   }
 
   private committed(record: LogRecord): void {
-    if (record.kind === 'configuration') this.figures.memberChanges++;
-    if (record.kind === 'log-begin') this.figures.retentions++;
-    if (record.kind === 'log-time') this.figures.logTimesSetBack++;
-    this.figures.committed++;
+    if (record.kind === 'configuration') this.stats.memberChanges++;
+    if (record.kind === 'log-begin') this.stats.retentions++;
+    if (record.kind === 'log-time') this.stats.logTimesSetBack++;
+    this.stats.committed++;
     this.acknowledgements.committed(record);
     this.groupHistory.committed(record);
     this.erasureHistory.committed(record);
@@ -351,7 +351,7 @@ export class Cluster {
     this.machine.apply(record);
     const isIn = ({ actor }: Member): boolean => this.state.members.some((member) => member.actor === actor);
     for (const member of members) if (!isIn(member)) this.left.add(member.actor);
-    if (record.kind === 'member') this.figures.joined++;
+    if (record.kind === 'member') this.stats.joined++;
   }
 
   private inspect(host: Host): void {

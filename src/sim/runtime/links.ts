@@ -16,7 +16,7 @@ export interface Network {
 
 export interface LinksOptions {
   readonly queue: EventQueue;
-  readonly turns: ProcessScheduler;
+  readonly scheduler: ProcessScheduler;
   readonly hosts: ReadonlyMap<ActorId, Host>;
   readonly network: Network;
   /** The time after which a forwarded batch without a response has an unknown outcome. */
@@ -67,7 +67,7 @@ export class Links {
 
   /** Notifies a host's process of a link's state after a delay, unless the state has changed by then. */
   notify(host: Host, peer: Host, state: LinkState): void {
-    this.options.turns.inputAfter(this.options.notifyDelayMs(), host, (process) => {
+    this.options.scheduler.inputAfter(this.options.notifyDelayMs(), host, (process) => {
       const isReachable = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
       if (isReachable === (state === 'open')) process.linkChanged(peer.identity, state);
     });
@@ -82,7 +82,7 @@ export class Links {
   sendClockMessage(from: ActorId, to: ActorId, message: ClockMessage): void {
     const host = this.options.hosts.get(to);
     if (host !== undefined && !this.isCut(from, to))
-      this.options.turns.inputAfter(0, host, ({ groups }) => groups?.onClock(from, message));
+      this.options.scheduler.inputAfter(0, host, ({ groups }) => groups?.onClock(from, message));
   }
 
   /** Forwards a batch to the leader. If the request or the response is lost, the outcome is unknown. */
@@ -113,7 +113,7 @@ export class Links {
     to: ActorId,
     ask: (peer: Process) => Promise<Answer> | undefined,
   ): Promise<Answer> {
-    const { network, queue, turns, hosts, answerMs } = this.options;
+    const { network, queue, scheduler, hosts, answerMs } = this.options;
     const { actor } = from.host;
     return new Promise((resolve, reject) => {
       from.schedule(answerMs, () =>
@@ -126,7 +126,7 @@ export class Links {
       queue.after(network.delayMs(), () => {
         const peer = hosts.get(to);
         if (peer === undefined) return;
-        turns.inputAfter(0, peer, (process) => {
+        scheduler.inputAfter(0, peer, (process) => {
           ask(process)?.then(
             (value) => answer(() => resolve(value)),
             (error: unknown) => answer(() => reject(error)),
@@ -139,7 +139,7 @@ export class Links {
   private arrived(envelope: NodeMessage): void {
     const host = this.options.hosts.get(envelope.to);
     if (host === undefined || this.isCut(envelope.from, envelope.to)) return;
-    this.options.turns.inputAfter(0, host, (process) => {
+    this.options.scheduler.inputAfter(0, host, (process) => {
       this.options.onReceived?.(envelope, process);
       process.receive(envelope);
     });

@@ -123,7 +123,7 @@ type ReconcilingLinks = Parameters<Replication['reconcile']>[0]['links'];
 
 export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'cacheBytes' | 'hosted'> {
   readonly host: Host;
-  readonly turns: ProcessScheduler;
+  readonly scheduler: ProcessScheduler;
   readonly clockOn: (schedule: Schedule) => Clock;
   readonly clockChecks: ClockChecks;
   readonly random: Random;
@@ -158,7 +158,7 @@ export class Process {
 
   constructor(options: ProcessOptions) {
     this.options = options;
-    this.schedule = options.turns.scheduleOf(options.host, this);
+    this.schedule = options.scheduler.scheduleOf(options.host, this);
     this.clock = options.clockOn(this.schedule);
   }
 
@@ -208,9 +208,9 @@ export class Process {
     const { founding, replaceAfterMs, links } = this.options;
     this.replication?.start();
     if (founding === undefined) return;
-    const asked = links.confirmsRemoval === undefined ? {} : { confirmsRemoval: links.confirmsRemoval };
+    const removalCheck = links.confirmsRemoval === undefined ? {} : { confirmsRemoval: links.confirmsRemoval };
     const heard = { isLinkedWith: (node: NodeInstance) => this.isLinkedWith(node), callers: () => this.callers() };
-    this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...asked }, logger: SILENT });
+    this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...removalCheck }, logger: SILENT });
   }
 
   // Input from peers

@@ -54,14 +54,14 @@ export interface HostClockOptions {
 export class HostClock implements Clock {
   private readonly options: HostClockOptions;
   /** A lower bound for `nowMs`, so that rounding never makes a timer appear to fire early. */
-  private leastMs = 0;
+  private minMs = 0;
 
   constructor(options: HostClockOptions) {
     this.options = options;
   }
 
   nowMs(): number {
-    return Math.max(this.leastMs, this.options.queue.nowMs * this.options.rate);
+    return Math.max(this.minMs, this.options.queue.nowMs * this.options.rate);
   }
 
   utcMs(): number {
@@ -73,7 +73,7 @@ export class HostClock implements Clock {
     const dueMs = this.nowMs() + delayMs;
     this.options.schedule(delayMs / this.options.rate, () => {
       if (cancelled) return;
-      this.leastMs = Math.max(this.leastMs, dueMs);
+      this.minMs = Math.max(this.minMs, dueMs);
       run();
     });
     return {

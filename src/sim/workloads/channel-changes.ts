@@ -1,7 +1,7 @@
 import type { Random } from '../../base/index.js';
 import { channelCommand } from '../../machine/stream/index.js';
 import type { StreamGroup } from '../../stream/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have channels. */
 const SHARE = 0.4;
@@ -9,10 +9,10 @@ const NAMES = ['first', 'second', 'SECOND', 'third'];
 
 /** Creates and deletes channels. All replicas must agree on them, whether from replay, a checkpoint or a snapshot. */
 export class ChannelChanges {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
   }
@@ -26,7 +26,7 @@ export class ChannelChanges {
     cluster.after(100 + this.below(1500), () => {
       if (cluster.calm) return;
       this.next();
-      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => this.change(stream?.group));
+      cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => this.change(stream?.group));
     });
   }
 
@@ -36,7 +36,7 @@ export class ChannelChanges {
     const change =
       this.random() < 0.6 ? ({ action: 'create', name, filter } as const) : ({ action: 'delete', name } as const);
     group?.execute(channelCommand(group.self, change)).then(() => {
-      this.cluster.figures.channelsChanged++;
+      this.cluster.stats.channelsChanged++;
     }, this.cluster.expectRefusal);
   }
 

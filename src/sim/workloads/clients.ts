@@ -4,7 +4,7 @@ import { type LogRecord, type PackedBody, packBody } from '../../wire/index.js';
 import { requireFresh } from '../checks/acknowledgement-checker.js';
 import { eventsIn } from '../checks/erasure-history.js';
 import { Violation } from '../checks/violation.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import { SequencedClient } from './sequenced-client.js';
@@ -17,11 +17,11 @@ const NAMESPACES = 'abcdefgh';
 
 /** Appends and reads through random nodes, and checks the responses. */
 export class Clients {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly sequenced: readonly SequencedClient[];
   private nonce = 0;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: SimulatedCluster) {
     this.cluster = cluster;
     this.sequenced = NAMES.map((name) => new SequencedClient(cluster, name, () => this.newBody()));
   }
@@ -35,11 +35,11 @@ export class Clients {
    * it notices how much time has passed.
    */
   read(host: SimulatedHost): void {
-    this.cluster.turns.inputAfter(0, host, (process) => void this.readFrom(host, process));
+    this.cluster.scheduler.inputAfter(0, host, (process) => void this.readFrom(host, process));
   }
 
   produce(host: SimulatedHost): void {
-    this.cluster.turns.inputAfter(0, host, ({ stream }) => {
+    this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
       if (stream !== undefined) void this.produceAt(stream);
     });
   }
@@ -57,7 +57,7 @@ export class Clients {
 
   private produceInSequence(host: SimulatedHost): void {
     const client = this.sequenced[this.cluster.between(0, this.sequenced.length - 1)];
-    this.cluster.turns.inputAfter(0, host, ({ stream }) => {
+    this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
       if (stream !== undefined) client?.act(stream);
     });
   }
@@ -87,11 +87,11 @@ export class Clients {
   private async readFrom(host: SimulatedHost, { stream }: Process): Promise<void> {
     if (stream === undefined) return;
     const { cluster } = this;
-    const asked = cluster.streamGroup.history.records.length;
+    const committedAtStart = cluster.streamGroup.history.records.length;
     try {
       const index = await stream.group.confirmReadIndex();
-      cluster.figures.readsConfirmed++;
-      cluster.defer(() => requireFresh(asked, index));
+      cluster.stats.readsConfirmed++;
+      cluster.defer(() => requireFresh(committedAtStart, index));
       if (index === 0) return;
       const from = logIndex(
         cluster.random() < 0.5 ? cluster.between(1, index) : Math.max(1, index - cluster.between(0, 20)),
@@ -112,7 +112,7 @@ export class Clients {
     const { erasureHistory } = this.cluster;
     const property = 'reads return committed records';
     if (records.length === 0) throw new Violation(property, `node ${actor} returned no records from index ${from}`);
-    this.cluster.figures.recordsRead += records.length;
+    this.cluster.stats.recordsRead += records.length;
     for (const [position, record] of records.entries()) {
       const { index, bytes, purgedBy } = record;
       const committed = this.cluster.streamGroup.history.records[index - 1];

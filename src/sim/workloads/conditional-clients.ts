@@ -2,7 +2,7 @@ import type { Random } from '../../base/index.js';
 import { type AppendCondition, compileConditions, type EventId } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have conditional appends, which change the log for all other workloads. */
 const SHARE = 0.5;
@@ -12,13 +12,13 @@ const TYPES = ['', 'made', 'sold'];
 
 /** Producers that compete with each other using conditional appends. */
 export class ConditionalClients {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private nonce = 0;
   /** The id in the latest receipt that any of these producers received. */
   private seen: EventId | undefined;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
   }
@@ -33,21 +33,21 @@ export class ConditionalClients {
       if (this.cluster.calm) return;
       this.actSoon();
       const host = this.random() < 0.7 ? this.cluster.anyLeader() : this.cluster.any();
-      this.cluster.turns.inputAfter(0, host, ({ stream }) => {
+      this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
         if (stream !== undefined) void this.append(stream);
       });
     });
   }
 
   private async append(stream: Stream): Promise<void> {
-    const { acknowledgements, figures } = this.cluster;
+    const { acknowledgements, stats } = this.cluster;
     const name = this.below(NAMES);
     const conditions = this.conditionsFor(name);
     const body = this.newBody(name);
     acknowledgements.sent(body, conditions);
     try {
       const proposed = await stream.submit(body, { conditions });
-      figures.conditionsHeld++;
+      stats.conditionsHeld++;
       this.seen = { counter: proposed.firstCounter, actor: proposed.actor };
       this.cluster.defer(() => acknowledgements.acknowledged(body, proposed));
     } catch (error) {

@@ -5,7 +5,7 @@ import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../..
 import { type PackedBody, packBody } from '../../wire/index.js';
 import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
 import { Violation } from '../checks/violation.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
@@ -45,11 +45,11 @@ interface Deployment {
 }
 
 /** The consumers of a consumer group. They randomly respond, delay or go silent. */
-export class Consumers {
-  private readonly cluster: Cluster;
+export class SimulatedConsumers {
+  private readonly cluster: SimulatedCluster;
   private readonly members: readonly GroupMember[];
 
-  constructor(cluster: Cluster, random: Random, changes: Random) {
+  constructor(cluster: SimulatedCluster, random: Random, changes: Random) {
     this.cluster = cluster;
     const isChanging = changes() < CHANGING_SHARE;
     const count = random() < SHARE ? MEMBERS : 0;
@@ -76,7 +76,7 @@ export class Consumers {
 }
 
 class GroupMember {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private readonly leases: Leases;
   private readonly deployment: Deployment | undefined;
@@ -85,7 +85,7 @@ class GroupMember {
   private hasEnded = false;
   private nonce = 0;
 
-  constructor(cluster: Cluster, random: Random, leases: Leases, deployment: Deployment | undefined) {
+  constructor(cluster: SimulatedCluster, random: Random, leases: Leases, deployment: Deployment | undefined) {
     this.deployment = deployment;
     this.leases = leases;
     this.cluster = cluster;
@@ -107,7 +107,7 @@ class GroupMember {
     if (this.process?.isAlive === true) return;
     const host = this.cluster.anyLeader();
     this.process = host.process;
-    this.cluster.turns.inputAfter(0, host, (process) => void this.join(host, process));
+    this.cluster.scheduler.inputAfter(0, host, (process) => void this.join(host, process));
   }
 
   /** Never rejects. */
@@ -166,7 +166,7 @@ class GroupMember {
     const { cluster } = this;
     const { term } = stream.group;
     const { appliedIndex } = stream.state;
-    cluster.figures.deliveries++;
+    cluster.stats.deliveries++;
     cluster.defer(() => {
       cluster.erasureHistory.requireDeliverable(host.actor, delivery.event, appliedIndex);
       // Skip deliveries from a stale leader, which cannot know what has been settled since.
@@ -174,13 +174,15 @@ class GroupMember {
       if (leader?.actor === host.actor && leader.group?.term === term) cluster.groupHistory.delivered(delivery);
     });
     if (!cluster.calm && this.random() < 0.03)
-      cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.replay(stream)));
+      cluster.after(this.below(40), () => cluster.scheduler.inputAfter(0, host, () => void this.replay(stream)));
     if (this.deployment !== undefined && this.deployment.random() < 0.05)
-      cluster.turns.inputAfter(0, host, () => void this.reorder(stream));
+      cluster.scheduler.inputAfter(0, host, () => void this.reorder(stream));
     const isSilent = !cluster.calm && this.random() < 0.05;
     if (isSilent) handle.grant(1);
     else
-      cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.answer(handle, delivery)));
+      cluster.after(this.below(40), () =>
+        cluster.scheduler.inputAfter(0, host, () => void this.answer(handle, delivery)),
+      );
   }
 
   /** Settles a delivery. Never rejects, because the event is redelivered on failure. */
@@ -222,7 +224,7 @@ class GroupMember {
       await stream.consumers.update(GROUP, ({ settings: stored }) =>
         orderBy.length === 0 && stored.orderBy === undefined ? undefined : { settings },
       );
-      if (orderBy.length > 0) this.cluster.figures.ordersChanged++;
+      if (orderBy.length > 0) this.cluster.stats.ordersChanged++;
     } catch (error) {
       this.failed(error);
     }
@@ -252,7 +254,7 @@ class GroupMember {
         count = parked;
         return { copies, count, lost: 0, isReplay: true };
       });
-      this.cluster.figures.replays += count;
+      this.cluster.stats.replays += count;
     } catch (error) {
       this.failed(error);
     }

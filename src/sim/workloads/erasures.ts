@@ -1,7 +1,7 @@
 import type { ActorId, Random } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
 import { compileErasureSelector, type PackedBody, packBody } from '../../wire/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Inode } from '../runtime/disk-tree.js';
 import { SequencedClient } from './sequenced-client.js';
 
@@ -10,7 +10,7 @@ const SEARCH_INTERVAL_MS = 100;
 
 /** Appends batches that mix the events of several people, erases one person at a time, and searches the disks. */
 export class Erasures {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private readonly producer: SequencedClient;
   /** For each node, the erasure record that had been purged when its disk was last searched. */
@@ -18,7 +18,7 @@ export class Erasures {
   private markers = 0;
   private isEnded = false;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
     this.producer = new SequencedClient(cluster, 'people', () => this.newBody());
@@ -50,18 +50,18 @@ export class Erasures {
       if (cluster.calm) return;
       this.next();
       const erases = this.random() < 0.08;
-      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
+      cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
         if (stream !== undefined && erases) this.erase(stream);
         else if (stream !== undefined) this.producer.act(stream);
       });
     });
   }
 
-  private erase({ erasures }: Stream): void {
+  private erase({ eraser }: Stream): void {
     const selector = compileErasureSelector({ filter: { globs: [this.somebody()] } });
-    erasures
+    eraser
       .erase({ selector, account: 'operator', reason: '' })
-      .then(() => void this.cluster.figures.erasures++, this.cluster.expectRefusal);
+      .then(() => void this.cluster.stats.erasures++, this.cluster.expectRefusal);
   }
 
   private watch(): void {
@@ -73,14 +73,14 @@ export class Erasures {
   }
 
   private search(): void {
-    const { hosts, erasureHistory, figures } = this.cluster;
+    const { hosts, erasureHistory, stats } = this.cluster;
     for (const { actor, stream, disk, stalePaths } of hosts.values()) {
       const through = stream?.purge.progress.purgedThrough ?? 0;
       // Skip disks with a stale copy of a file, which may hold erased data. The reads check that such data is not
       // served.
       if (through === 0 || through === this.searched.get(actor) || stalePaths.length > 0) continue;
       this.searched.set(actor, through);
-      figures.purges++;
+      stats.purges++;
       for (const [path, bytes] of contentsOf('', disk.root)) erasureHistory.requirePurged(actor, path, bytes, through);
     }
   }

@@ -3,7 +3,7 @@ import { compileGlob, type Event, type Glob } from '../../event/index.js';
 import type { LogMatches, Stream } from '../../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
@@ -20,7 +20,7 @@ const PROPERTY = 'filtered tails return every match once and in order';
 export class GlobTails {
   private readonly tails: readonly GlobTail[];
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     const expected = new ExpectedEvents(cluster);
     this.tails = Array.from(
       { length: TAILS },
@@ -44,7 +44,7 @@ export class GlobTails {
 
 /** A tail that stays on a node while it makes progress and switches nodes otherwise, as a real client does. */
 class GlobTail {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   private readonly expected: ExpectedEvents;
   private readonly glob: Glob;
@@ -60,7 +60,12 @@ class GlobTail {
   private session = new AbortController();
   private ended = false;
 
-  constructor(options: { cluster: Cluster; random: Random; expected: ExpectedEvents; restartsOnSwitch: boolean }) {
+  constructor(options: {
+    cluster: SimulatedCluster;
+    random: Random;
+    expected: ExpectedEvents;
+    restartsOnSwitch: boolean;
+  }) {
     this.cluster = options.cluster;
     this.random = options.random;
     this.expected = options.expected;
@@ -100,7 +105,7 @@ class GlobTail {
     const hosts = slow.length > 0 && this.random() < 0.5 ? slow : running;
     const host = hosts[this.below(hosts.length)];
     if (this.restartsOnSwitch && !cluster.calm) this.next = logIndex(1);
-    if (host !== undefined) cluster.turns.inputAfter(0, host, (process) => void this.follow(host, process, signal));
+    if (host !== undefined) cluster.scheduler.inputAfter(0, host, (process) => void this.follow(host, process, signal));
   }
 
   /** Never rejects. */
@@ -120,7 +125,7 @@ class GlobTail {
   private async followAt(stream: Stream, host: SimulatedHost, signal: AbortSignal): Promise<void> {
     const reads = stream.search(this.glob);
     while (!signal.aborted) {
-      await stream.arrivals.reached(this.next, signal);
+      await stream.commitWaiters.reached(this.next, signal);
       if (signal.aborted) return;
       // Skip records that retention has deleted in the meantime.
       const from = logIndex(Math.max(this.next, stream.group.begin.index + 1));
@@ -134,10 +139,10 @@ class GlobTail {
   }
 
   private compare({ actor }: SimulatedHost, from: LogIndex, found: LogMatches, appliedIndex: LogIndex): void {
-    const { figures, erasureHistory } = this.cluster;
+    const { stats, erasureHistory } = this.cluster;
     const events = this.eventsIn(found);
-    figures.globEvents += events.length;
-    if (found.kind === 'events' || found.records.at(-1)?.index !== found.through) figures.indexAnswers++;
+    stats.globEvents += events.length;
+    if (found.kind === 'events' || found.records.at(-1)?.index !== found.through) stats.indexAnswers++;
     this.cluster.defer(() => {
       erasureHistory.requireHidden(actor, events, appliedIndex);
       // An erasure that the node had not applied may or may not have taken effect.
@@ -165,10 +170,10 @@ class GlobTail {
 
 /** The events of each committed record, decoded once and cached. */
 class ExpectedEvents {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly known: { readonly namespace: string; readonly text: string }[][] = [];
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: SimulatedCluster) {
     this.cluster = cluster;
   }
 

@@ -1,7 +1,7 @@
 import { type ActorId, sameInstance } from '../../base/index.js';
 import type { Cluster as ClusterChanges } from '../../cluster/index.js';
 import { NO_BOUND, type SettingsChanges } from '../../machine/stream/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import { memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 
 export interface OperatorsOptions {
@@ -9,18 +9,18 @@ export interface OperatorsOptions {
   readonly busy: boolean;
   readonly gapMsMax: number;
   /** A node is added if the cluster has fewer members than this. */
-  readonly membersLeast: number;
+  readonly membersMin: number;
 }
 
 /** Simulates operators who add and remove nodes and transfer leadership, sometimes concurrently. */
 export class Operators {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly options: OperatorsOptions;
   /** The nodes whose removal has been requested. It may take effect at any time. */
   private readonly dismissed = new Set<ActorId>();
   private signed = 0;
 
-  constructor(cluster: Cluster, options: OperatorsOptions) {
+  constructor(cluster: SimulatedCluster, options: OperatorsOptions) {
     this.cluster = cluster;
     this.options = options;
   }
@@ -45,10 +45,10 @@ export class Operators {
     const { cluster } = this;
     const to = cluster.random() < 0.5 ? undefined : cluster.any().actor;
     const of = cluster.random() < 0.2 ? 'cluster' : 'stream';
-    cluster.turns.inputAfter(0, cluster.anyLeader(of), (process) => {
+    cluster.scheduler.inputAfter(0, cluster.anyLeader(of), (process) => {
       const group = process[of]?.group;
       if (group?.role !== 'leader') return;
-      cluster.figures.transfers++;
+      cluster.stats.transfers++;
       void group.transferLeadership(cluster.between(100, 400), to);
     });
   }
@@ -61,7 +61,7 @@ export class Operators {
       maxBytes: cluster.random() < 0.3 ? cluster.between(1, 10_000) : NO_BOUND,
       maxAgeMs: cluster.random() < 0.3 ? cluster.between(50, 3000) : NO_BOUND,
     };
-    cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
+    cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
       stream?.changeSettings(changes).catch(cluster.expectRefusal);
     });
   }
@@ -89,15 +89,15 @@ export class Operators {
     for (const host of cluster.hosts.values()) {
       const isBroken = host.condition !== 'whole';
       if (this.isMember(host) || !(isBroken || cluster.left.has(host.actor))) continue;
-      cluster.figures.left++;
-      if (isBroken) cluster.figures.replacements++;
+      cluster.stats.left++;
+      if (isBroken) cluster.stats.replacements++;
       cluster.retire(host);
       cluster.addHost();
     }
     const spare = [...cluster.hosts.values()].find((host) => !this.isMember(host));
     const { members } = cluster.state;
     const isDeserted = members.every(({ actor, isLeaving }) => isLeaving === true || !cluster.hosts.has(actor));
-    if (spare !== undefined && (isDeserted || members.length < this.options.membersLeast)) this.addMember(spare);
+    if (spare !== undefined && (isDeserted || members.length < this.options.membersMin)) this.addMember(spare);
   }
 
   private isMember({ identity }: SimulatedHost): boolean {
@@ -122,7 +122,7 @@ export class Operators {
   private remove(actor: ActorId): void {
     this.change((changes) => {
       // With a replica lost, a further removal could leave no majority.
-      if (this.cluster.replicaLosses?.isHealing && this.cluster.hosts.has(actor)) return Promise.resolve();
+      if (this.cluster.replicaLosses?.isRecovering && this.cluster.hosts.has(actor)) return Promise.resolve();
       this.dismissed.add(actor);
       return changes.remove(memberOf(actor));
     });
@@ -131,7 +131,7 @@ export class Operators {
   /** Sends a command to group 0, whose leader then reconciles all Raft groups. */
   private change(make: (changes: ClusterChanges) => Promise<unknown>): void {
     const { cluster } = this;
-    cluster.turns.inputAfter(0, cluster.anyLeader('cluster'), (process) => {
+    cluster.scheduler.inputAfter(0, cluster.anyLeader('cluster'), (process) => {
       if (process.cluster !== undefined) make(process.cluster).catch(cluster.expectRefusal);
     });
   }

@@ -4,7 +4,7 @@ import { UNNAMED_EPOCH } from '../../machine/stream/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { PackedBody } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The maximum number of unacknowledged batches. */
 const OPEN_MAX = 3;
@@ -14,7 +14,7 @@ const OPEN_MAX = 3;
  * its name or takes a new id, or it abandons a batch with an unknown outcome and reuses the sequence for other events.
  */
 export class SequencedClient {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly name: string;
   private readonly newBody: () => PackedBody;
   private opened: OpenedProducer | undefined;
@@ -26,7 +26,7 @@ export class SequencedClient {
   private bornAfter = logIndex(0);
 
   /** An empty name creates an unnamed producer. */
-  constructor(cluster: Cluster, name: string, newBody: () => PackedBody) {
+  constructor(cluster: SimulatedCluster, name: string, newBody: () => PackedBody) {
     this.cluster = cluster;
     this.name = name;
     this.newBody = newBody;

@@ -1,7 +1,7 @@
 import { actorId, counter, type Random } from '../../base/index.js';
 import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have aggregate snapshots. */
 const SHARE = 0.4;
@@ -11,10 +11,10 @@ const SHARE = 0.4;
  * checkpoint.
  */
 export class SnapshotSaves {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
   }
@@ -28,7 +28,7 @@ export class SnapshotSaves {
     cluster.after(100 + this.below(1000), () => {
       if (cluster.calm) return;
       this.next();
-      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.change(stream));
+      cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.change(stream));
     });
   }
 
@@ -46,7 +46,7 @@ export class SnapshotSaves {
         ? discardSnapshotsCommand(group.self)
         : snapshotCommand(group.self, snapshot, aggregateSnapshots.generation);
     group.execute(command).then(
-      () => void this.cluster.figures.aggregateSnapshots++,
+      () => void this.cluster.stats.aggregateSnapshots++,
       (error: unknown) => error instanceof SkippedSnapshot || this.cluster.expectRefusal(error),
     );
   }

@@ -11,7 +11,7 @@ import type { Stream } from '../../stream/index.js';
 import { batchesOf, eventsInRows, eventsOf, type PackedBody, packBody } from '../../wire/index.js';
 import { isSelectedBy } from '../checks/query-model.js';
 import { Violation } from '../checks/violation.js';
-import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
 /** The share of runs that have these commands, which change the log for all other workloads. */
@@ -23,13 +23,13 @@ const TAGS = ['c', 'c1', 'c10', 'c2', 's1', 's2', 's3', 's4'];
 
 /** Clients that load a random query from any node's index, and append if it has no newer events. */
 export class TaggedCommands {
-  private readonly cluster: Cluster;
+  private readonly cluster: SimulatedCluster;
   private readonly random: Random;
   /** The events of each committed record, by index. */
   private readonly decoded: Event[][] = [];
   private nonce = 0;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: SimulatedCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
   }
@@ -44,7 +44,7 @@ export class TaggedCommands {
       if (this.cluster.calm) return;
       this.actSoon();
       const host = this.random() < 0.6 ? this.cluster.anyLeader() : this.cluster.any();
-      this.cluster.turns.inputAfter(0, host, ({ stream }) => {
+      this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
         if (stream !== undefined) void this.run(host, stream);
       });
     });
@@ -71,7 +71,7 @@ export class TaggedCommands {
     const { firstCounter } = stream.first;
     const rows = await stream.load(compileQuery({ anyOf }), { through });
     if (rows === undefined) return undefined;
-    this.cluster.figures.taggedEventsLoaded += rows.count;
+    this.cluster.stats.taggedEventsLoaded += rows.count;
     const given = eventsInRows(rows.bytes).map(textOf).join(', ');
     this.cluster.defer(() => {
       const expected = this.eventsThrough(through)
@@ -89,16 +89,16 @@ export class TaggedCommands {
   }
 
   private async append(stream: Stream, anyOf: QueryItem[], after: EventId | undefined): Promise<void> {
-    const { acknowledgements, figures } = this.cluster;
+    const { acknowledgements, stats } = this.cluster;
     const conditions = compileConditions([{ globs: [], anyOf, after }]);
     const body = this.newBody();
     acknowledgements.sent(body, conditions);
     try {
       const proposed = await stream.submit(body, { conditions });
-      figures.queriesHeld++;
+      stats.queriesHeld++;
       this.cluster.defer(() => acknowledgements.acknowledged(body, proposed));
     } catch (error) {
-      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED') figures.queriesBroken++;
+      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED') stats.queriesBroken++;
       this.cluster.defer(() => acknowledgements.rejected(body, error));
     }
   }

@@ -66,13 +66,13 @@ export async function resync(
 function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: string): Predecessor | undefined {
   if (found?.predecessor !== undefined && found.clusterId === undefined) return found.predecessor;
   // Ignore a `known-members` file that predates a forced recovery or comes from another directory.
-  const noted = known !== undefined && belongsToNode(known, actor, found) ? known : undefined;
-  const clusterId = found?.clusterId ?? noted?.clusterId;
-  const instance = found?.instance ?? noted?.self.instance;
+  const recorded = known !== undefined && belongsToNode(known, actor, found) ? known : undefined;
+  const clusterId = found?.clusterId ?? recorded?.clusterId;
+  const instance = found?.instance ?? recorded?.self.instance;
   if (clusterId === undefined || instance === undefined) return undefined;
-  const secret = found?.secret ?? noted?.self.secret;
-  const members = noted?.others ?? (found?.promised ?? []).filter((founder) => founder.instance !== instance);
-  if (members.length === 0 && (noted !== undefined || !hasPeers)) return undefined;
+  const secret = found?.secret ?? recorded?.self.secret;
+  const members = recorded?.others ?? (found?.promised ?? []).filter((founder) => founder.instance !== instance);
+  if (members.length === 0 && (recorded !== undefined || !hasPeers)) return undefined;
   return {
     clusterId,
     instance,

@@ -32,7 +32,7 @@ export interface GroupSettings extends DatabaseSettings {
   readonly indexFiles: IndexFileSettings;
   readonly tombstones: Tombstones;
   /** Absent if the replica is not opened by a node's storage. */
-  readonly purging?: NodePurge;
+  readonly nodePurge?: NodePurge;
 }
 
 /**
@@ -40,8 +40,8 @@ export interface GroupSettings extends DatabaseSettings {
  * replicas and tombstones, which cannot be detected, so quarantining only this replica would not be enough.
  */
 export class OutdatedReplica extends FlotillaError {
-  constructor(damage: FlotillaError) {
-    super('DATA_LOSS', damage.message, { cause: damage });
+  constructor(corruption: FlotillaError) {
+    super('DATA_LOSS', corruption.message, { cause: corruption });
   }
 }
 
@@ -192,7 +192,7 @@ export async function openGroup(
     const optional = { ...(deletedLog && { deletedLog }), ...(replica !== undefined && { replica }) };
     const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...optional };
     const indexFolder = new StoredIndexFolder(join(directory, 'index'), settings.indexFiles);
-    const purge = settings.purging && (await LogPurge.open(log, settings.purging));
+    const purge = settings.nodePurge && (await LogPurge.open(log, settings.nodePurge));
     const store = new GroupStore({ recovered: all, hardState, marker, log, indexFolder, purge }, settings);
     await store.enterPool();
     return store;

@@ -28,7 +28,7 @@ export class GroupStore implements StreamLog {
   private readonly stateFiles: readonly StateFile[];
   /** The state files (hard state or marker) that were found corrupt. The next write restores them first. */
   private readonly corruptFiles = new Set<StateFile>();
-  private readonly settings: Pick<DatabaseSettings, 'healing' | 'wakeWriter'>;
+  private readonly settings: Pick<DatabaseSettings, 'repair' | 'wakeWriter'>;
   private isClosed = false;
   private isIntact = true;
   readonly log: SegmentedLog;
@@ -42,7 +42,7 @@ export class GroupStore implements StreamLog {
   /**
    * Set once the replica is marked corrupt. Its writes then do nothing, and the writer rejects them with this error.
    */
-  damage: FlotillaError | undefined;
+  corruption: FlotillaError | undefined;
   private quarantine: ((journaled: readonly LogRecord[]) => Promise<void>) | undefined;
   private readonly contain: DatabaseSettings['contain'];
 
@@ -55,7 +55,7 @@ export class GroupStore implements StreamLog {
       indexFolder: StoredIndexFolder;
       purge?: LogPurge | undefined;
     },
-    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain' | 'healing' | 'wakeWriter'>,
+    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain' | 'repair' | 'wakeWriter'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
@@ -142,14 +142,14 @@ export class GroupStore implements StreamLog {
    * Marks the replica corrupt. The next write calls `moveAway` instead of writing, and passes it the records that exist
    * only in the journal.
    */
-  markCorrupt(damage: FlotillaError, moveAway: NonNullable<GroupStore['quarantine']>): void {
-    this.damage = damage;
+  markCorrupt(corruption: FlotillaError, moveAway: NonNullable<GroupStore['quarantine']>): void {
+    this.corruption = corruption;
     this.quarantine = moveAway;
   }
 
   private async unlessCorrupt(write: () => Promise<void>): Promise<void> {
     try {
-      if (this.damage === undefined) return await write();
+      if (this.corruption === undefined) return await write();
     } catch (error) {
       if (this.contain?.(error) !== true) throw error;
     }
@@ -162,14 +162,14 @@ export class GroupStore implements StreamLog {
    * Verifies the hard state and the marker. Restoring them is left to the writer, so that no other write interferes.
    */
   async scrubStateFiles(pace: Pace): Promise<void> {
-    const { healing, wakeWriter } = this.settings;
+    const { repair, wakeWriter } = this.settings;
     for (const file of this.stateFiles) {
       if (this.corruptFiles.has(file) || (await file.isIntact())) continue;
-      if (this.isClosed || this.damage !== undefined) return;
-      healing.observer.fileDamaged?.(file.path, 'it is corrupt, missing or outdated');
+      if (this.isClosed || this.corruption !== undefined) return;
+      repair.observer.fileDamaged?.(file.path, 'it is corrupt, missing or outdated');
       // A write that fails for lack of space would stop the node.
-      if (healing.disk.hasSpaceFor(TWO_SLOT_FILE_BYTES)) this.corruptFiles.add(file);
-      else healing.observer.fileNotRepaired?.(file.path, 'the disk is full');
+      if (repair.disk.hasSpaceFor(TWO_SLOT_FILE_BYTES)) this.corruptFiles.add(file);
+      else repair.observer.fileNotRepaired?.(file.path, 'the disk is full');
     }
     if (this.corruptFiles.size > 0) wakeWriter?.();
     await pace(this.stateFiles.length * TWO_SLOT_FILE_BYTES);
@@ -180,7 +180,7 @@ export class GroupStore implements StreamLog {
     for (const file of this.corruptFiles) {
       await file.restore();
       this.corruptFiles.delete(file);
-      this.settings.healing.observer.fileRepaired?.(file.path);
+      this.settings.repair.observer.fileRepaired?.(file.path);
     }
   }
 
@@ -212,7 +212,7 @@ export class GroupStore implements StreamLog {
   onlyAppends({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): boolean {
     const isPromised = hardState === undefined || this.hardState.holds(hardState);
     const removes = snapshot !== undefined || truncateAfter !== undefined || cutThrough !== undefined;
-    return records.length > 0 && isPromised && !removes && checkpoints.length === 0 && this.damage === undefined;
+    return records.length > 0 && isPromised && !removes && checkpoints.length === 0 && this.corruption === undefined;
   }
 
   /** Asserts that these records continue the log and do not exceed the hard state's term. */
@@ -316,7 +316,7 @@ export class GroupStore implements StreamLog {
     return this.log.bytes;
   }
 
-  noteCommitted(index: LogIndex): void {
+  recordCommitIndex(index: LogIndex): void {
     if (index > this.committed) this.committed = index;
   }
 

@@ -116,7 +116,7 @@ export class LogCheckpoints {
    */
   async scrub(segment: Segment, pace: Pace): Promise<void> {
     const { segments, removals, settings } = this.parts;
-    const { observer } = settings.healing;
+    const { observer } = settings.repair;
     const { index } = segment.before;
     if (index === 0 || !(this.stored.has(index) || segment === segments.oldest)) return;
     const found = await unlessCorrupt(readCheckpoint(settings.disk, segment));

@@ -68,7 +68,7 @@ export class LogPurge implements StoredPurge {
     const purge = new LogPurge(log, node);
     const stored = await readPurgedFile(log.parts.settings.disk, dirname(log.parts.path));
     if (stored?.incarnation !== purge.incarnation) return purge;
-    purge.noteErasure(stored.through);
+    purge.recordErasure(stored.through);
     for (const [index, purgedBy] of stored.witnesses) {
       if (index <= log.parts.segments.oldest.before.index) continue;
       // A corrupt segment needs no purge, because it is repaired from peers that have applied the erasure.
@@ -80,7 +80,7 @@ export class LogPurge implements StoredPurge {
     return purge;
   }
 
-  noteErasure(index: LogIndex): void {
+  recordErasure(index: LogIndex): void {
     const { repairs } = this.log;
     if (index > repairs.erasureIndex) repairs.erasureIndex = index;
   }
@@ -96,7 +96,7 @@ export class LogPurge implements StoredPurge {
       log.parts.segments.all.filter(
         (segment) => segment.before.index < erased.through && this.checked.get(segment) !== erased.through,
       );
-    this.noteErasure(erased.through);
+    this.recordErasure(erased.through);
     do {
       for (const segment of unchecked())
         await pacing.step(() => this.writing(this.purgeSegment(segment, erased, pacing)));
@@ -166,16 +166,16 @@ export class LogPurge implements StoredPurge {
    * Whether a segment still contains erased data. If an interrupted purge has already rewritten the segment, this also
    * records a `Witness` for it.
    */
-  private async holdsErased(segment: Segment, erased: RecordPurge, { turns, pace }: PurgePacing): Promise<boolean> {
+  private async holdsErased(segment: Segment, erased: RecordPurge, { slices, pace }: PurgePacing): Promise<boolean> {
     const last = logIndex(Math.min(segment.tail.index, erased.through - 1));
     for (let next = logIndex(segment.before.index + 1); next <= last; ) {
       const records = await this.log.read(next, last, LIMITS.readChunkBytes);
       for (const record of records) {
-        if (turns.isDue) await turns.next();
-        if ((await runSliced(turns, erased.purging(record))) !== record) return true;
+        if (slices.isDue) await slices.next();
+        if ((await runSliced(slices, erased.purging(record))) !== record) return true;
       }
       await this.reportReceived(records);
-      this.noteWitness(segment, records);
+      this.recordWitness(segment, records);
       if (records.length === 0) break;
       next = logIndex(next + records.length);
       await pace(bytesOf(records));
@@ -186,7 +186,7 @@ export class LogPurge implements StoredPurge {
   private async rewrite(
     segment: Segment,
     erased: RecordPurge,
-    { turns, pace }: PurgePacing,
+    { slices, pace }: PurgePacing,
   ): Promise<Segment | undefined> {
     // The copy is written twice: to a write-ahead log and then to a table.
     let neededBytes = 2 * bytesToOpen(segment.bytes);
@@ -197,8 +197,8 @@ export class LogPurge implements StoredPurge {
         await this.reportReceived(records);
         const purged: LogRecord[] = [];
         for (const record of records) {
-          if (turns.isDue) await turns.next();
-          purged.push(await runSliced(turns, erased.purging(record)));
+          if (slices.isDue) await slices.next();
+          purged.push(await runSliced(slices, erased.purging(record)));
         }
         witness ??= purged.find(({ purgedBy }) => purgedBy === erased.through);
         await pace(bytesOf(records));
@@ -207,7 +207,7 @@ export class LogPurge implements StoredPurge {
         return purged;
       },
     });
-    if (replacement !== undefined && witness !== undefined) this.noteWitness(replacement, [witness]);
+    if (replacement !== undefined && witness !== undefined) this.recordWitness(replacement, [witness]);
     return replacement;
   }
 
@@ -216,7 +216,7 @@ export class LogPurge implements StoredPurge {
   }
 
   /** Keeps the most recently purged record of each segment as its `Witness`. */
-  private noteWitness({ before, tail }: Segment, records: readonly LogRecord[]): void {
+  private recordWitness({ before, tail }: Segment, records: readonly LogRecord[]): void {
     const isInside = ([index]: Witness): boolean => index > before.index && index <= tail.index;
     for (const { index, purgedBy } of records) {
       if (purgedBy === undefined || this.witnesses.some((each) => isInside(each) && each[1] >= purgedBy)) continue;

@@ -14,12 +14,12 @@ export async function isWorthRewriting({ segments, settings }: LogParts, index: 
   const { oldest } = segments;
   if (index <= oldest.before.index || index > oldest.tail.index) return false;
   const laterBytes = segments.all.slice(1).reduce((sum, { bytes }) => sum + bytes, 0);
-  const mostBytes = Math.min(LIMITS.rewrittenBytes, settings.segmentBytes / 2);
-  if (laterBytes > mostBytes) return false;
+  const maxBytes = Math.min(LIMITS.rewrittenBytes, settings.segmentBytes / 2);
+  if (laterBytes > maxBytes) return false;
   const expiredBytes = await oldest.bytesThrough(index);
   const keptBytes = oldest.bytes - expiredBytes + laterBytes;
-  if (expiredBytes < LIMITS.reclaimedBytesMin || keptBytes > Math.min(expiredBytes, mostBytes)) return false;
-  return settings.healing.disk.hasSpaceFor(LIMITS.newGroupFreeBytes + 2 * bytesToOpen(keptBytes));
+  if (expiredBytes < LIMITS.reclaimedBytesMin || keptBytes > Math.min(expiredBytes, maxBytes)) return false;
+  return settings.repair.disk.hasSpaceFor(LIMITS.newGroupFreeBytes + 2 * bytesToOpen(keptBytes));
 }
 
 /**

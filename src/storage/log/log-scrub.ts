@@ -61,14 +61,14 @@ export class LogScrub {
   }
 
   private async checkHeader(segment: Segment): Promise<void> {
-    const { disk, healing } = this.log.settings;
+    const { disk, repair } = this.log.settings;
     const { directory, group, header } = segment;
     if (isStoredAs(await unlessCorrupt(readHeader(disk, directory, group, header.sequence)), header)) return;
     await this.log.removals.runWrite(async () => {
       if (segment.isRetired) return;
-      healing.observer.fileDamaged?.(headerPath(directory), 'it is corrupt, missing or outdated');
+      repair.observer.fileDamaged?.(headerPath(directory), 'it is corrupt, missing or outdated');
       await writeHeader(disk, directory, header);
-      healing.observer.fileRepaired?.(headerPath(directory));
+      repair.observer.fileRepaired?.(headerPath(directory));
     });
   }
 
@@ -113,13 +113,13 @@ export class LogScrub {
     const fault = await this.confirmedFault(segment);
     if (fault === undefined || !this.isCurrent(segment)) return;
     const { group, directory, database } = segment;
-    const damage = new CorruptSegmentError(segment, `group ${group}: ${fault.problem}`);
+    const corruption = new CorruptSegmentError(segment, `group ${group}: ${fault.problem}`);
     if (fault.isInTable) await database.close();
     // A repair must seal the segment, which is impossible if it is empty. The replica is quarantined later if a write
     // cannot open the segment.
     if (segment.tail.index === segment.before.index)
-      this.log.settings.healing.observer.damaged(group, directory, damage);
-    else await this.log.repairs.repairNow(damage);
+      this.log.settings.repair.observer.damaged(group, directory, corruption);
+    else await this.log.repairs.repairNow(corruption);
   }
 
   private async confirmedFault({ database }: Segment): Promise<DatabaseFault | undefined> {

@@ -27,8 +27,8 @@ export class ReplicaMarkers {
 
   /** Creates any `.held` files that are missing because of a crash. */
   async complete(names: readonly string[], stored: readonly GroupId[]): Promise<void> {
-    const noted = new Set(markedGroupsAmong(names));
-    for (const group of stored) if (!noted.has(group)) await this.add(group);
+    const marked = new Set(markedGroupsAmong(names));
+    for (const group of stored) if (!marked.has(group)) await this.add(group);
   }
 
   async add(group: GroupId): Promise<void> {

@@ -7,18 +7,18 @@ import type { ScrubStep } from './scrubber.js';
 export function* scrubRound(
   directory: Partial<Pick<NodeDirectory, 'scrub'>>,
   stores: readonly GroupStore[],
-  { disk, healing }: Pick<DatabaseSettings, 'disk' | 'healing'>,
+  { disk, repair }: Pick<DatabaseSettings, 'disk' | 'repair'>,
 ): Generator<ScrubStep> {
   for (const { log } of stores) yield () => log.removeObsoleteFiles();
   // A simulated disk has no files to check, only records.
   const hasFiles = disk.checkDatabase !== undefined;
   if (hasFiles) {
-    yield async () => await directory.scrub?.(healing.observer);
+    yield async () => await directory.scrub?.(repair.observer);
     for (const store of stores) {
       yield (pace) => store.scrubStateFiles(pace);
       yield* store.log.scrub.metadata();
     }
   }
   for (const { log } of stores) yield* log.scrub.sealedSegments();
-  if (hasFiles) for (const { indexFolder } of stores) yield (pace) => indexFolder.scrub(pace, healing.observer);
+  if (hasFiles) for (const { indexFolder } of stores) yield (pace) => indexFolder.scrub(pace, repair.observer);
 }

@@ -73,30 +73,30 @@ export class SegmentRepairs {
    * Resolves when the read can be retried, because the segment was repaired, removed or replaced. If that does not
    * happen in time, rejects with an error that describes the corruption and how to recover.
    */
-  async repairNow(damage: CorruptSegmentError): Promise<void> {
+  async repairNow(corruption: CorruptSegmentError): Promise<void> {
     const { segments, settings } = this.parts;
-    const { clock, healing } = settings;
+    const { clock, repair } = settings;
     const deadlineMs = clock.nowMs() + LIMITS.repairWaitMs;
-    if (!damage.segment.isSealed || damage.segment.awaitsSeal) await this.sealEarly(damage, deadlineMs);
-    while (healing.source !== undefined) {
+    if (!corruption.segment.isSealed || corruption.segment.awaitsSeal) await this.sealEarly(corruption, deadlineMs);
+    while (repair.source !== undefined) {
       // The segment may have been removed or replaced in the meantime.
-      if (this.closed || !segments.includes(damage.segment) || !damage.segment.isSealed) return;
-      if (this.failedRepairs.has(damage.segment.directory) && healing.source.isAlone) break;
-      if (await this.attempt(damage)) return;
-      if (healing.source.isAlone || clock.nowMs() + LIMITS.repairRetryMs > deadlineMs) break;
+      if (this.closed || !segments.includes(corruption.segment) || !corruption.segment.isSealed) return;
+      if (this.failedRepairs.has(corruption.segment.directory) && repair.source.isAlone) break;
+      if (await this.attempt(corruption)) return;
+      if (repair.source.isAlone || clock.nowMs() + LIMITS.repairRetryMs > deadlineMs) break;
       await new Promise<void>((resolve) => clock.after(LIMITS.repairRetryMs, resolve));
     }
-    if (healing.source !== undefined) this.requireSpace(damage.segment);
-    throw unrepairableError(damage);
+    if (repair.source !== undefined) this.requireSpace(corruption.segment);
+    throw unrepairableError(corruption);
   }
 
   /** Seals the open segment using the summary in memory, so that it can be rebuilt like any sealed segment. */
-  private async sealEarly(damage: CorruptSegmentError, deadlineMs: number): Promise<void> {
-    const { healing, wakeWriter } = this.parts.settings;
-    const { segment } = damage;
-    if (healing.source === undefined || wakeWriter === undefined) throw unrepairableError(damage);
+  private async sealEarly(corruption: CorruptSegmentError, deadlineMs: number): Promise<void> {
+    const { repair, wakeWriter } = this.parts.settings;
+    const { segment } = corruption;
+    if (repair.source === undefined || wakeWriter === undefined) throw unrepairableError(corruption);
     this.requireSpace(segment);
-    await this.seal(segment, deadlineMs, () => unrepairableError(damage));
+    await this.seal(segment, deadlineMs, () => unrepairableError(corruption));
   }
 
   private async seal(segment: Segment, deadlineMs: number, late: () => FlotillaError): Promise<void> {
@@ -112,7 +112,7 @@ export class SegmentRepairs {
   /** A write that fails for lack of space would stop the node, and every restart would hit the same corruption. */
   private requireSpace({ directory, bytes }: Segment): void {
     // The copy is written twice: to a write-ahead log and then to a table.
-    if (this.parts.settings.healing.disk.hasSpaceFor(2 * bytesToOpen(bytes))) return;
+    if (this.parts.settings.repair.disk.hasSpaceFor(2 * bytesToOpen(bytes))) return;
     throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is corrupt, and the disk has no space to repair it`);
   }
 
@@ -150,23 +150,23 @@ export class SegmentRepairs {
     await Promise.all([...this.inFlight.values(), this.queue.settled]);
   }
 
-  private attempt(damage: CorruptSegmentError): Promise<boolean> {
-    const { directory } = damage.segment;
+  private attempt(corruption: CorruptSegmentError): Promise<boolean> {
+    const { directory } = corruption.segment;
     let attempt = this.inFlight.get(directory);
     if (attempt === undefined) {
-      attempt = this.queue.run(() => this.repair(damage)).finally(() => this.inFlight.delete(directory));
+      attempt = this.queue.run(() => this.repair(corruption)).finally(() => this.inFlight.delete(directory));
       this.inFlight.set(directory, attempt);
     }
     return attempt;
   }
 
   /** Never rejects, because a failed write stops the node. */
-  private async repair(damage: CorruptSegmentError): Promise<boolean> {
+  private async repair(corruption: CorruptSegmentError): Promise<boolean> {
     const { settings } = this.parts;
-    const { observer } = settings.healing;
-    const { segment } = damage;
+    const { observer } = settings.repair;
+    const { segment } = corruption;
     const { group, directory, before, tail } = segment;
-    if (!this.failedRepairs.has(directory)) observer.damaged(group, directory, damage);
+    if (!this.failedRepairs.has(directory)) observer.damaged(group, directory, corruption);
     try {
       const { fetched } = await this.rebuild(segment);
       this.failedRepairs.delete(directory);
@@ -226,7 +226,7 @@ export class SegmentRepairs {
     isObsolete: () => boolean,
     rewriting?: Rewriting,
   ): Promise<number> {
-    const { source } = this.parts.settings.healing;
+    const { source } = this.parts.settings.repair;
     const requireWanted = (): void => {
       if (isObsolete()) throw new FlotillaError('CANCELLED', `${damaged.directory} is no longer needed`);
     };
@@ -320,8 +320,8 @@ export async function recoverRebuild(segmentsPath: string, disk: Disk): Promise<
   await discardRebuilt(segmentsPath, disk);
 }
 
-function unrepairableError(damage: CorruptSegmentError): FlotillaError {
-  const { before, tail, directory } = damage.segment;
+function unrepairableError(corruption: CorruptSegmentError): FlotillaError {
+  const { before, tail, directory } = corruption.segment;
   // Report event counters, because clients do not know record indexes.
   const events =
     tail.nextCounter === before.nextCounter
@@ -329,10 +329,10 @@ function unrepairableError(damage: CorruptSegmentError): FlotillaError {
       : `the events ${before.nextCounter} to ${tail.nextCounter - 1}`;
   return new FlotillaError(
     'DATA_LOSS',
-    `${damage.message}. The corruption is within records ${before.index + 1} to ${tail.index} of ${directory}, ` +
+    `${corruption.message}. The corruption is within records ${before.index + 1} to ${tail.index} of ${directory}, ` +
       `${events}, and no other node could supply a copy; earlier and later records are still served. Stop the ` +
       'node and run "flotilla verify" for details, or restore a backup with "flotilla restore"; see ' +
       'docs/operations/recovery.md',
-    { cause: damage },
+    { cause: corruption },
   );
 }

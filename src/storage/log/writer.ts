@@ -111,10 +111,10 @@ export class Writer {
   }
 
   private settle(call: PendingWrite): void {
-    let damage: FlotillaError | undefined;
-    for (const { group } of call.requests) damage ??= this.options.stores.get(group)?.damage;
-    if (damage === undefined) call.resolve();
-    else call.reject(damage);
+    let corruption: FlotillaError | undefined;
+    for (const { group } of call.requests) corruption ??= this.options.stores.get(group)?.corruption;
+    if (corruption === undefined) call.resolve();
+    else call.reject(corruption);
   }
 
   private async write(calls: readonly PendingWrite[]): Promise<void> {

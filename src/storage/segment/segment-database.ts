@@ -16,7 +16,7 @@ import { type Buffering, WriteBuffers } from './write-buffers.js';
 /** Receives reports of corruption and repairs, for logs and metrics. */
 export interface RepairObserver extends FileObserver {
   /** Called when a corrupt record is found in a segment. The corrupt data is never served. */
-  damaged(group: GroupId, segment: string, damage: FlotillaError): void;
+  damaged(group: GroupId, segment: string, corruption: FlotillaError): void;
   /** Called when a segment has been rebuilt. `fetched` is the number of records that came from peers. */
   repaired(
     group: GroupId,
@@ -53,7 +53,7 @@ export interface DatabaseSettings {
   readonly machines: MachineKinds;
   readonly openDatabases: OpenDatabaseCache;
   readonly tableReaders: OpenDatabaseCache;
-  readonly healing: RepairContext;
+  readonly repair: RepairContext;
   /** Quarantines the replica if `error` reports corruption. Returns whether it is being quarantined. */
   readonly contain?: (error: unknown) => boolean;
   /** Queues an empty write, after which the writer seals a full or corrupt segment. */
@@ -167,15 +167,14 @@ export class SegmentDatabase implements Buffering {
   }
 
   private async closeDatabase(database: DiskDatabase, isIdle: boolean): Promise<void> {
-    const { openDatabases, healing } = this.settings;
+    const { openDatabases, repair } = this.settings;
     const bytes = openDatabases.writeBuffers.bytesOf(this);
     openDatabases.forget(this);
     openDatabases.writeBuffers.forget(this);
     try {
       // Flush an idle database before closing it. Otherwise the next write would wait for the recovery of a large
       // write-ahead log.
-      if (isIdle && bytes >= BUFFERED_BYTES_MIN && healing.disk.hasSpaceFor(bytesToOpen(bytes)))
-        await database.settle();
+      if (isIdle && bytes >= BUFFERED_BYTES_MIN && repair.disk.hasSpaceFor(bytesToOpen(bytes))) await database.settle();
     } finally {
       await database.close();
     }
@@ -213,13 +212,13 @@ export class SegmentDatabase implements Buffering {
   }
 
   private async open(): Promise<DiskDatabase> {
-    const { disk, healing, segmentBytes } = this.settings;
+    const { disk, repair, segmentBytes } = this.settings;
     const options = databaseOptions(this.settings);
     // Opening may replace the tables.
     this.dropReader();
     try {
       if (!this.exists) return await disk.createDatabase(this.path, options);
-      const mayMerge = this.pinned && healing.disk.hasSpaceFor(bytesToOpen(segmentBytes));
+      const mayMerge = this.pinned && repair.disk.hasSpaceFor(bytesToOpen(segmentBytes));
       return await disk.openDatabase(this.path, { required: this.required, mayMerge, ...options });
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';

@@ -16,16 +16,16 @@ export interface NamespaceReads {
 
 interface Searchable {
   search(namespaces: NamespaceFilter, options: SearchOptions): Search;
-  namespaces(listing: NamespaceListing, turns: TimeSlices): AsyncGenerator<NamespaceCount>;
+  namespaces(listing: NamespaceListing, slices: TimeSlices): AsyncGenerator<NamespaceCount>;
 }
 
 /** Adapts a stream to the deprecated API. Its searches always return whole records. */
-export function namespaceReadsOf(stream: Searchable, turns: TimeSlices): NamespaceReads {
+export function namespaceReadsOf(stream: Searchable, slices: TimeSlices): NamespaceReads {
   return {
     matching(namespaces) {
-      const search = stream.search(namespaces, { turns });
+      const search = stream.search(namespaces, { slices });
       return { next: (from, to) => search.scan({ from, to }), forget: async () => search.forget() };
     },
-    list: ({ glob, after }) => stream.namespaces({ namespaces: glob, after }, turns),
+    list: ({ glob, after }) => stream.namespaces({ namespaces: glob, after }, slices),
   };
 }

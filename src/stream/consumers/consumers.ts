@@ -129,7 +129,7 @@ export class Consumers {
 
   private get log(): CountedLog {
     const { group, index, budget } = this.options;
-    return { group, index, slices: budget.turns, countingReads: budget.countingReads };
+    return { group, index, slices: budget.slices, countingReads: budget.countingReads };
   }
 
   private runnerStats(state: ConsumerGroup): RunnerStats {

@@ -34,7 +34,7 @@ export class GroupFeed {
     this.log = log;
     this.settled = settled;
     this.filter = groupFilter(settings.filter);
-    this.matching = new Search(log.index, this.filter, { turns: log.slices });
+    this.matching = new Search(log.index, this.filter, { slices: log.slices });
     this.through = position;
   }
 

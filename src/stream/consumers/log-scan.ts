@@ -26,7 +26,7 @@ export async function* scanLog(
   filter: GroupFilter,
   [first, last]: CounterRange,
 ): AsyncGenerator<ScanStep, void, undefined> {
-  const matching = new Search(index, filter, { turns: slices, afterCounter: first - 1 });
+  const matching = new Search(index, filter, { slices, afterCounter: first - 1 });
   const { appliedIndex } = group.state;
   const end = logIndex(Math.min((await group.indexOfCounter(counter(last))) ?? appliedIndex, appliedIndex));
   let next: LogIndex | undefined;

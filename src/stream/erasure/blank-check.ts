@@ -11,13 +11,13 @@ import { findingBlanks, RESTORED_PURGE } from './purged-record.js';
  */
 export class BlankCheck {
   private readonly group: StreamGroup;
-  private readonly turns: TimeSlices;
+  private readonly slices: TimeSlices;
   /** The blanks that are not verified yet, for each call of {@link add}. */
   private readonly pending: CounterRange[][] = [];
 
-  constructor(group: StreamGroup, turns: TimeSlices) {
+  constructor(group: StreamGroup, slices: TimeSlices) {
     this.group = group;
-    this.turns = turns;
+    this.slices = slices;
   }
 
   get isPending(): boolean {
@@ -31,7 +31,7 @@ export class BlankCheck {
       const { purgedBy = RESTORED_PURGE } = record;
       // A record that names a later erasure is checked during the purge of that erasure.
       if (purgedBy === RESTORED_PURGE || purgedBy > this.group.state.machine.erasureIndex) continue;
-      blanks.push(await runSliced(this.turns, findingBlanks(record)));
+      blanks.push(await runSliced(this.slices, findingBlanks(record)));
     }
     const ranges = mergeRanges(blanks.flat());
     if (ranges.length > 0) this.pending.push(ranges);

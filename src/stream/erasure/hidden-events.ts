@@ -17,7 +17,7 @@ interface Loaded {
 export class HiddenEvents {
   private readonly group: StreamGroup;
   private readonly stored: StoredPurge | undefined;
-  private readonly turns: TimeSlices;
+  private readonly slices: TimeSlices;
   private readonly onLoaded: (counters: CounterSet) => void;
   private loaded: Loaded[] = [];
   private loadedThrough: LogIndex;
@@ -28,12 +28,12 @@ export class HiddenEvents {
   constructor(
     group: StreamGroup,
     stored: StoredPurge | undefined,
-    turns: TimeSlices,
+    slices: TimeSlices,
     onLoaded: HiddenEvents['onLoaded'],
   ) {
     this.group = group;
     this.stored = stored;
-    this.turns = turns;
+    this.slices = slices;
     this.onLoaded = onLoaded;
     this.loadedThrough = stored?.through ?? logIndex(0);
   }
@@ -45,7 +45,7 @@ export class HiddenEvents {
   current(): CurrentRedaction {
     const { erasureIndex } = this.group.state.machine;
     if (erasureIndex <= this.loadedThrough) return this.redaction;
-    this.stored?.noteErasure(erasureIndex);
+    this.stored?.recordErasure(erasureIndex);
     if (this.loading === undefined) {
       this.loading = this.load().finally(() => {
         this.loading = undefined;
@@ -59,7 +59,7 @@ export class HiddenEvents {
   purged(through: LogIndex): void {
     this.loaded = this.loaded.filter((each) => each.through > through);
     this.redaction =
-      this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded, this.turns);
+      this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded, this.slices);
   }
 
   private async load(): Promise<Redaction | undefined> {
@@ -78,7 +78,7 @@ export class HiddenEvents {
       const erased = CounterSet.union(sets);
       this.loaded.push({ through, counters: CounterSet.union([erased, CounterSet.range(1, firstCounter - 1)]) });
       this.loadedThrough = through;
-      this.redaction = new PendingPurge(through, this.loaded, this.turns);
+      this.redaction = new PendingPurge(through, this.loaded, this.slices);
       this.onLoaded(erased);
     }
     return this.redaction;
@@ -93,10 +93,10 @@ class PendingPurge implements Redaction {
   private recentBytes = 0;
   /** The records that are being encoded over several time slices. Concurrent reads share that work. */
   private readonly running = new Map<LogIndex, Promise<LogRecord>>();
-  private readonly turns: TimeSlices;
+  private readonly slices: TimeSlices;
 
-  constructor(through: LogIndex, loaded: readonly Loaded[], turns: TimeSlices) {
-    this.turns = turns;
+  constructor(through: LogIndex, loaded: readonly Loaded[], slices: TimeSlices) {
+    this.slices = slices;
     this.through = through;
     this.counters = CounterSet.union(loaded.map(({ counters }) => counters));
   }
@@ -111,7 +111,7 @@ class PendingPurge implements Redaction {
   }
 
   private purge(record: LogRecord): LogRecord | Promise<LogRecord> {
-    const purged = runSliced(this.turns, this.purging(record));
+    const purged = runSliced(this.slices, this.purging(record));
     if (!(purged instanceof Promise)) return purged;
     const running = purged.finally(() => this.running.delete(record.index));
     this.running.set(record.index, running);

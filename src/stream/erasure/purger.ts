@@ -40,7 +40,7 @@ export class Purger {
     this.options = options;
     this.hidden = hidden;
     this.index = index;
-    this.blanks = new BlankCheck(options.group, options.budget.turns);
+    this.blanks = new BlankCheck(options.group, options.budget.slices);
     options.stored.purge?.onReceived((records) => this.blanks.add(records));
   }
 
@@ -103,7 +103,7 @@ export class Purger {
     if (erased === undefined) return await this.checkBlanks();
     const { through } = erased;
     const pacing: PurgePacing = {
-      turns: budget.turns,
+      slices: budget.slices,
       step: (run) => budget.purges.run(() => this.pace(0).then(run)),
       pace: (bytes) => this.pace(bytes),
     };

@@ -15,7 +15,7 @@ export interface BudgetUser {
 /** The memory and CPU time that the indexes of all streams on a node share. */
 export class IndexBudget {
   /** Separate from the readers' time slices, so that scans cannot starve a rebuild. */
-  readonly turns: TimeSlicer;
+  readonly slices: TimeSlicer;
   readonly updates = new Semaphore(4);
   readonly flushes = new Semaphore(4);
   readonly merges = new Semaphore(1);
@@ -30,7 +30,7 @@ export class IndexBudget {
 
   constructor(clock: Clock) {
     this.clock = clock;
-    this.turns = new TimeSlicer(clock);
+    this.slices = new TimeSlicer(clock);
   }
 
   get memoryBytes(): number {

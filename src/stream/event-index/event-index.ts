@@ -398,9 +398,9 @@ export class EventIndex implements BudgetUser {
 
   private async extend(tree: IndexTree): Promise<void> {
     const { log, budget } = this.options;
-    if (budget.turns.isDue) await budget.turns.next();
+    if (budget.slices.isDue) await budget.slices.next();
     const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, 4 * this.smallBytes);
-    await runSliced(budget.turns, this.adding(tree, records));
+    await runSliced(budget.slices, this.adding(tree, records));
     if (!this.isBehind) this.debtBytes = 0;
   }
 

@@ -119,7 +119,7 @@ export class IndexTree {
     const coverage = { incarnation, after, tail, firstCounter, purgedThrough };
     const write = (name: string): Promise<void> =>
       folder.write(name, async (output) =>
-        runSliced(budget.turns, table.writing(new RunWriter(output, coverage, compresses))),
+        runSliced(budget.slices, table.writing(new RunWriter(output, coverage, compresses))),
       );
     await this.createRun(coverage, table.memoryBytes, write, (run) => {
       this.runs = [...this.runs, run];
@@ -210,7 +210,7 @@ export class IndexTree {
     const inThread = bytes >= THREAD_MERGE_BYTES ? folder.mergeInThread : undefined;
     const write = (output: string): Promise<void> => {
       const job = { inputs: inputs.map(({ name }) => name), output, removedThrough, purgedThrough, purge };
-      return inThread?.(job, signal) ?? mergeRuns(folder, job, budget.turns);
+      return inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices);
     };
     await this.createRun(coverage, bytes, write, (run) => {
       this.runs = this.runs.toSpliced(this.runs.indexOf(oldest), inputs.length, run);

@@ -28,7 +28,7 @@ export async function loadRows(view: IndexView, query: Query, terms: LoadTerms):
   if (to > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
   // Search backwards, because such a search can stop at `afterCounter` without knowing which record holds it.
-  const search = { plan, backwards: true, afterCounter, turns: UNSLICED };
+  const search = { plan, backwards: true, afterCounter, slices: UNSLICED };
   const window = await view.postings(search, { from, to }, limits);
   if (window?.span.from !== from) return undefined;
   const rows: EventRow[] = [];

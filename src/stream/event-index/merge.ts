@@ -22,7 +22,7 @@ interface Input {
 export async function mergeRuns(
   folder: RunSource & Pick<IndexFolder, 'write'>,
   job: MergeJob,
-  turns: TimeSlices = UNSLICED,
+  slices: TimeSlices = UNSLICED,
 ): Promise<void> {
   const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
   const oldest = present(runs[0], 'no runs to merge');
@@ -32,19 +32,19 @@ export async function mergeRuns(
   const coverage = { incarnation, after: Math.max(after, job.removedThrough), tail, firstCounter, purgedThrough };
   await folder.write(job.output, async (output) => {
     const writer = new RunWriter(output, coverage, true);
-    if (job.purge === undefined) await mergeLeaves(runs, writer, job, turns);
-    else await purgeLeaves(oldest, writer, job, turns);
+    if (job.purge === undefined) await mergeLeaves(runs, writer, job, slices);
+    else await purgeLeaves(oldest, writer, job, slices);
     writer.finish();
   });
 }
 
-async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
+async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const inputs: Input[] = [];
   for (const run of runs) inputs.push(...(await nextChunk({ run, chunks: run.leafChunks() })));
   while (inputs.length > 0) {
     const exhausted = copyRows(inputs, writer, job);
     if (!enterNextLeaf(exhausted)) inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextChunk(exhausted)));
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
   }
 }
 
@@ -52,7 +52,7 @@ async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJo
  * Copies a run without the purged data. Re-encodes only the leaves that change and the leaf before each of them,
  * because a leaf stores the first key of the next leaf.
  */
-async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
+async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const copy = (leaf: Block, isIntact: boolean): void => {
     if (isIntact && writer.addLeaf(leaf)) return;
     for (let at = 0; at < leaf.rows; at++) copyPostings(leaf.key(at), leaf, leaf.row(at), writer, job);
@@ -62,7 +62,7 @@ async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, turns: Ti
     const isKept = keepsAll(leaf, job);
     if (previous !== undefined) copy(previous.leaf, previous.isKept && isKept);
     previous = { leaf, isKept };
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
   }
   if (previous !== undefined) copy(previous.leaf, previous.isKept);
 }

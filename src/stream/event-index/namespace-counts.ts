@@ -11,7 +11,7 @@ const BLANKS_KEY = keyOf(ERASED_NAMESPACE);
 export interface NamespacePage {
   readonly namespaces: NamespaceFilter;
   readonly after: string;
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
 }
 
 /** A part's cursor and its current key. */
@@ -25,7 +25,7 @@ interface Head {
  */
 export async function countNamespaces(
   tree: IndexTree,
-  { namespaces, after, turns }: NamespacePage,
+  { namespaces, after, slices }: NamespacePage,
   span: Span,
 ): Promise<NamespaceCount[]> {
   const parts = tree.parts.filter((part) => part.after < span.to && part.tail.index >= span.from);
@@ -45,7 +45,7 @@ export async function countNamespaces(
         head.key = await head.cursor.seek(keyAfter(key));
       }
       if (total !== undefined && rows.push(rowOf(key, total)) === LIMITS.listedNamespaces) return rows;
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
     }
   }
   return rows;

@@ -8,7 +8,7 @@ export interface WindowQuery {
   readonly backwards: boolean;
   /** Postings whose events are all at or before this counter are skipped. */
   readonly afterCounter: number;
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
 }
 
 export interface WindowLimits {
@@ -95,7 +95,7 @@ export class PostingWindow {
   }
 
   private async addKeys(cursor: KeyCursor, { ranges, namespaces }: KeySet): Promise<boolean> {
-    const { backwards, turns } = this.query;
+    const { backwards, slices } = this.query;
     const keysMax = this.keys + this.limits.keys;
     // A seek often ends at or beyond the start of the next range, which then needs no seek. A namespace subtree
     // therefore costs only one seek.
@@ -111,7 +111,7 @@ export class PostingWindow {
         const visiting =
           namespaces?.matches(textOf(key)) !== false && cursor.visit(key, this.span, backwards, this.add);
         if (visiting instanceof Promise) await visiting;
-        if (this.keys % KEYS_AT_ONCE === 0 && turns.isDue) await turns.next();
+        if (this.keys % KEYS_AT_ONCE === 0 && slices.isDue) await slices.next();
         next = isExact ? end : cursor.seek(keyAfter(key));
       }
       // The end of an exact range was not found by a seek, so it must not be reused for the next range.

@@ -65,7 +65,7 @@ export interface ScheduleQuery {
   readonly end: ScheduleKey;
   /** The number of index keys to examine, at least 2. */
   readonly limit: number;
-  readonly turns: TimeSlices;
+  readonly slices: TimeSlices;
 }
 
 export interface SchedulePage {
@@ -80,7 +80,7 @@ export type Seeker = Pick<KeyCursor, 'seek'>;
 /** Merges the keys of all parts. `isStored` reports whether an event counter is within the log being queried. */
 export async function schedulePage(
   cursors: readonly Seeker[],
-  { order, from, end, limit, turns }: ScheduleQuery,
+  { order, from, end, limit, slices }: ScheduleQuery,
   isStored: (counter: number) => boolean,
 ): Promise<SchedulePage> {
   const otherKind = String.fromCharCode(KEY_KINDS[order] + 1);
@@ -100,7 +100,7 @@ export async function schedulePage(
     if (examined === limit || (isPending && least >= endKey)) return { keys, next: key };
     if (isPending) keys.push(key);
     for (const head of heads) if (head.key === least) head.key = (await head.cursor.seek(keyAfter(least))) ?? otherKind;
-    if (turns.isDue) await turns.next();
+    if (slices.isDue) await slices.next();
   }
 }
 
@@ -109,7 +109,7 @@ export async function schedulePage(
  * examine.
  */
 export async function scanSchedule(log: CommittedLog, span: Span, query: ScheduleQuery): Promise<Seeker> {
-  const { order, from, limit, turns } = query;
+  const { order, from, limit, slices } = query;
   const lowest = encode(order, from, TOMBSTONE);
   let highest = String.fromCharCode(KEY_KINDS[order] + 1);
   const keys: string[] = [];
@@ -122,7 +122,7 @@ export async function scanSchedule(log: CommittedLog, span: Span, query: Schedul
     for (const record of await log.read(logIndex(next), logIndex(span.to), LIMITS.entryBytes)) {
       for (const key of scheduleKeysOf(record)) keep(key);
       next = record.index + 1;
-      if (turns.isDue) await turns.next();
+      if (slices.isDue) await slices.next();
     }
   }
   keys.sort();

@@ -18,7 +18,7 @@ export interface SearchOptions {
   readonly afterCounter?: number;
   /** The caller expects to stop after about this many events. */
   readonly limit?: number;
-  readonly turns?: TimeSlices;
+  readonly slices?: TimeSlices;
 }
 
 /** These records must be read from the log. */
@@ -67,11 +67,11 @@ export class Search {
   private wanted: number;
 
   constructor(index: EventIndex, selected: Query, options: SearchOptions = {}) {
-    const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, turns = UNSLICED } = options;
+    const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, slices = UNSLICED } = options;
     this.index = index;
     this.selected = selected;
     this.wanted = Math.max(1, limit);
-    this.query = { plan: planOf(selected), backwards, afterCounter, turns };
+    this.query = { plan: planOf(selected), backwards, afterCounter, slices };
     this.logScan = backwards ? new BackwardScan(index.log) : new ForwardScan(index.log);
     this.limits = { postings: Math.min(FIRST_POSTINGS, limit + GROWTH), bytes: FIRST_WINDOW_BYTES, keys: FIRST_KEYS };
     this.scanBudget = this.query.plan.isWide ? LIMITS.readChunkBytes : 0;
@@ -123,7 +123,7 @@ export class Search {
   /** Returns undefined if there are too many keys, and allows a scan in that case. */
   private async collect(view: IndexView, span: Span): Promise<PostingWindow | undefined> {
     const { query, limits } = this;
-    if (limits.postings > FIRST_POSTINGS) await query.turns.reserve?.();
+    if (limits.postings > FIRST_POSTINGS) await query.slices.reserve?.();
     // Recent records are cheap to scan, so examine only a few keys if the span is short.
     const keys = Math.min(limits.keys, (span.to - span.from + 1) * (limits.keys / SAMPLED_NAMES));
     const window = await view.postings(query, span, { ...limits, keys });
@@ -142,7 +142,7 @@ export class Search {
    * their range to read from the log.
    */
   private async fetch(view: IndexView, postings: readonly Posting[], span: Span): Promise<LogMatches | LogRead> {
-    const { backwards, turns } = this.query;
+    const { backwards, slices } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
     const copiedEnd = endOfCopies(postings, start, end);
@@ -155,19 +155,19 @@ export class Search {
       if (isFull && posting.index !== postings[at - 1]?.index) break;
       if (bytes > UNRESERVED_BYTES && !isReserved) {
         isReserved = true;
-        await turns.reserve?.();
+        await slices.reserve?.();
       }
       const copies = view.copiesOf(posting);
       for (const row of copies instanceof Promise ? await copies : copies) {
         rows.push(row);
         bytes += row.end - row.start + row.namespace.length;
       }
-      if ((at - start) % COPIES_AT_ONCE === COPIES_AT_ONCE - 1 && turns.isDue) await turns.next();
+      if ((at - start) % COPIES_AT_ONCE === COPIES_AT_ONCE - 1 && slices.isDue) await slices.next();
     }
     const rest = at < end ? postings[at]?.index : undefined;
     const through = backwards ? (rest ?? span.from - 1) + 1 : (rest ?? span.to + 1) - 1;
     this.wanted *= GROWTH;
-    const events = await runSliced(turns, decoding(inOrder(rows), this.selected));
+    const events = await runSliced(slices, decoding(inOrder(rows), this.selected));
     return { kind: 'events', events, bytes, through: logIndex(through) };
   }
 
@@ -179,8 +179,8 @@ export class Search {
 
   /** Like {@link next}, but always reads the log. */
   async scan(span: Span): Promise<LogMatches> {
-    const { backwards, turns } = this.query;
-    await turns.reserve?.();
+    const { backwards, slices } = this.query;
+    await slices.reserve?.();
     const records = await this.logScan.read(span);
     // Sampling tests only namespaces, so it cannot show that a type or tag is common.
     const isSampled = this.selected.items === undefined || this.query.plan.isWide;

@@ -45,15 +45,15 @@ export class PendingEvents {
   private readonly nextCounter: number;
   private readonly first: ScheduleKey;
   private readonly source: ScheduleSource;
-  private readonly turns: TimeSlices;
+  private readonly slices: TimeSlices;
 
-  constructor(source: ScheduleSource, turns: TimeSlices) {
+  constructor(source: ScheduleSource, slices: TimeSlices) {
     const { appliedIndex, nextCounter, schedule } = source.group.state.machine;
     this.through = appliedIndex;
     this.nextCounter = nextCounter;
     this.first = schedule?.next ?? END_OF_SCHEDULE;
     this.source = source;
-    this.turns = turns;
+    this.slices = slices;
   }
 
   /** Reads one page of pending events, in the order of delivery. */
@@ -99,9 +99,9 @@ export class PendingEvents {
     last: LastBatch,
     namespaces: PendingSelection['namespaces'],
   ): Promise<Event | undefined> {
-    const { source, turns } = this;
-    if (turns.isDue) await turns.next();
-    const event = await retryIfOvertaken(source.group, () => source.events.get(counter(key[1]), turns, last));
+    const { source, slices } = this;
+    if (slices.isDue) await slices.next();
+    const event = await retryIfOvertaken(source.group, () => source.events.get(counter(key[1]), slices, last));
     if (event === undefined || namespaces?.matches(event.namespace) === false) return undefined;
     // A view of the data would retain the event's whole record.
     return { ...event, data: Buffer.from(event.data) };
@@ -123,10 +123,10 @@ export class PendingEvents {
     }
   }
 
-  private async keys(terms: Omit<ScheduleQuery, 'turns'>): Promise<SchedulePage> {
+  private async keys(terms: Omit<ScheduleQuery, 'slices'>): Promise<SchedulePage> {
     if (this.first[0] === END_OF_SCHEDULE[0]) return { keys: [], next: undefined };
     const { group, index } = this.source;
-    const query = { turns: this.turns, ...terms };
+    const query = { slices: this.slices, ...terms };
     const run = async (view?: IndexView): Promise<SchedulePage> => {
       const { firstCounter, index: removed } = firstOf(group);
       const scan = (after: number) =>

@@ -147,7 +147,7 @@ export class Scheduler {
   }
 
   private pending(): PendingEvents {
-    return new PendingEvents(this.source, this.options.budget.turns);
+    return new PendingEvents(this.source, this.options.budget.slices);
   }
 
   private async wake(): Promise<void> {

@@ -26,7 +26,7 @@ interface Level {
  * The running time depends on the number of fields, not on their size.
  */
 export function scanMessage(schema: MessageSchema, bytes: Uint8Array, fieldsMax: number): number | undefined {
-  return new Scan(schema, bytes).run(fieldsMax);
+  return new MessageScan(schema, bytes).run(fieldsMax);
 }
 
 /** Reads a top-level varint field, or returns 0 if it is absent. The bytes must have passed `scanMessage`. */
@@ -41,7 +41,7 @@ export function varintOf(bytes: Uint8Array, field: number): bigint {
   return value;
 }
 
-class Scan {
+class MessageScan {
   private readonly bytes: Uint8Array;
   private readonly outer: Level[] = [];
   private counts: Map<RepeatedMax, number> | undefined;

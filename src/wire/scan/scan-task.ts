@@ -43,7 +43,7 @@ const EVENTS_PER_YIELD = 32;
 
 /** Filters and encodes events until the task is complete, has used up its time or output, or meets corrupt data. */
 export function runScan(task: ScanTask, nowMs: () => number = () => performance.now()): ScanResult {
-  const scan = new Scan(task);
+  const scan = new RecordScan(task);
   const work = scan.run();
   let sinceMs = nowMs();
   let hasProgress = false;
@@ -61,7 +61,7 @@ export function runScan(task: ScanTask, nowMs: () => number = () => performance.
   return scan.result();
 }
 
-class Scan {
+class RecordScan {
   through: number | undefined;
   private readonly task: ScanTask;
   private readonly filter: Filter;

@@ -156,7 +156,7 @@ test(
     assert.ok(follower !== undefined && other !== undefined);
     const groups = new RpcClient(proto.GroupServiceDefinition, leader.address);
     context.after(() => groups.close());
-    const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
+    const stats = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
     const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 4000 };
     await groups.unary('createGroup', {
       stream: '',
@@ -171,10 +171,10 @@ test(
 
     const leaving = holds(follower);
     const paused = holds(follower);
-    await until('both consumers hold their events', async () => (await figures())?.inFlight === 100);
+    await until('both consumers hold their events', async () => (await stats())?.inFlight === 100);
     await leaving.stop();
     await until('the leader has noticed that one consumer left', async () => {
-      const now = await figures();
+      const now = await stats();
       return now?.members.length === 1 && now.inFlight === 50;
     });
     follower.pause();
@@ -189,11 +189,11 @@ test(
     });
     await until(
       'the other consumer has processed all events',
-      async () => done.size === 200 && (await figures())?.lag === 0,
+      async () => done.size === 200 && (await stats())?.lag === 0,
     );
     follower.resume();
     // The consumer is either still connected or rejoins.
-    await until('both consumers have joined', async () => (await figures())?.members.length === 2);
+    await until('both consumers have joined', async () => (await stats())?.members.length === 2);
     await follower.kill('SIGTERM');
     assert.ok(paused.ends.some(({ code }) => code === 'SHUTTING_DOWN'));
     await Promise.all([paused.stop(), working.stop()]);
@@ -220,12 +220,12 @@ test(
       growFilter: false,
       derivedOrderBy: [],
     });
-    const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
+    const stats = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
     const slow = new PlainConsumer({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
     await until('the slow consumer has received an event', () => slow.received > 0);
     const working = new PlainConsumer({ address: other.address, group: 'billing' });
     const held = await until('the other consumer has processed the rest', async () => {
-      const { inFlight = 0, acknowledged = 0 } = (await figures()) ?? {};
+      const { inFlight = 0, acknowledged = 0 } = (await stats()) ?? {};
       return inFlight + acknowledged === LARGE_EVENTS && acknowledged === working.received ? inFlight : undefined;
     });
     context.diagnostic(`${held} events of ${LARGE_BYTES} bytes are in flight to the slow consumer`);

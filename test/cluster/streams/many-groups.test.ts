@@ -20,17 +20,17 @@ async function metricsOf(node: ClusterNode) {
 
 /** Waits until every running node has `streams` streams plus Raft group 0, all quiesced and with a leader. */
 async function allQuiesced(cluster: Cluster, streams: number): Promise<number[]> {
-  let figures: Awaited<ReturnType<typeof metricsOf>>[] = [];
+  let stats: Awaited<ReturnType<typeof metricsOf>>[] = [];
   await until(
     'every group has a leader and has quiesced',
     async () => {
-      figures = await Promise.all(cluster.running.map(metricsOf));
-      const areLed = figures.reduce((sum, { led }) => sum + led, 0) === streams;
-      return areLed && figures.every(({ quiesced, leaderless }) => quiesced === streams + 1 && leaderless === 0);
+      stats = await Promise.all(cluster.running.map(metricsOf));
+      const areLed = stats.reduce((sum, { led }) => sum + led, 0) === streams;
+      return areLed && stats.every(({ quiesced, leaderless }) => quiesced === streams + 1 && leaderless === 0);
     },
-    { timeoutMs: 60_000, state: () => JSON.stringify(figures) },
+    { timeoutMs: 60_000, state: () => JSON.stringify(stats) },
   );
-  return figures.map(({ led }) => led);
+  return stats.map(({ led }) => led);
 }
 
 async function textsOf(client: FlotillaClient, consistency: 'local' | 'confirmed'): Promise<string[]> {

@@ -23,13 +23,13 @@ export function startWorker(
 }
 
 /** Waits until the consumer group exists and its info has these values. */
-export function reaches(group: ConsumerGroup, figures: Partial<GroupInfo>): Promise<GroupInfo> {
+export function reaches(group: ConsumerGroup, stats: Partial<GroupInfo>): Promise<GroupInfo> {
   let info: GroupInfo | undefined;
   const matches = async (): Promise<GroupInfo | undefined> => {
     info = await group.info().catch(() => undefined);
-    return Object.entries(figures).every(([key, value]) => Reflect.get(info ?? {}, key) === value) ? info : undefined;
+    return Object.entries(stats).every(([key, value]) => Reflect.get(info ?? {}, key) === value) ? info : undefined;
   };
-  return until(`the group has ${JSON.stringify(figures)}`, matches, { state: () => JSON.stringify(info) });
+  return until(`the group has ${JSON.stringify(stats)}`, matches, { state: () => JSON.stringify(info) });
 }
 
 export async function aborted(signal: AbortSignal): Promise<void> {

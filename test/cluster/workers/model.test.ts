@@ -113,7 +113,7 @@ async function work(plan: Plan, delivery: Delivery, life: WorkerRun): Promise<vo
   plan.isDone ||= fault === undefined;
   if (fault === undefined) return;
   // The node sees a crash as a connection that closes abruptly.
-  if (fault === 'crashes') (delivery['answers'] as Job).membership['call'].cancel();
+  if (fault === 'crashes') (delivery['actions'] as Job).session['call'].cancel();
   if (fault !== 'throws') await aborted(delivery.signal);
   if (fault === 'crashes') life.stop.abort();
   // The cleanup takes long enough for the event to be redelivered.

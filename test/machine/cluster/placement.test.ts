@@ -67,7 +67,7 @@ function leastMoves(before: ClusterState, after: ClusterState): number {
   const lacking = placements.reduce((sum, { wanted }) => sum + Math.min(wanted, there.length), 0) - kept.length;
   const share = (kept.length + lacking) / there.length;
   const loads = there.map((actor) => kept.filter((each) => each === actor).length);
-  const sumOf = (figures: number[]): number => figures.reduce((sum, figure) => sum + Math.max(0, figure), 0);
+  const sumOf = (stats: number[]): number => stats.reduce((sum, figure) => sum + Math.max(0, figure), 0);
   const missing = sumOf(loads.map((load) => Math.floor(share) - load));
   return Math.max(lacking, missing, sumOf(loads.map((load) => load - Math.ceil(share))));
 }

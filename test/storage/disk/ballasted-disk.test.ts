@@ -101,7 +101,7 @@ function failingToOpen(error: Error) {
   const failures: unknown[] = [];
   const onFailure = (failure: unknown): number => failures.push(failure);
   const clock = new ManualClock();
-  const healing = { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } };
+  const repair = { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } };
   const settings = {
     disk: { ...nodeDisk, openDatabase: () => Promise.reject(error) } satisfies Disk,
     clock,
@@ -109,7 +109,7 @@ function failingToOpen(error: Error) {
     segmentBytes: MiB,
     openDatabases: new OpenDatabaseCache(clock, onFailure, MiB),
     tableReaders: new OpenDatabaseCache(clock, onFailure, MiB),
-    healing,
+    repair,
     onFailure,
   };
   return { settings, failures };

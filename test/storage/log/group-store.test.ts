@@ -111,7 +111,7 @@ test('the commit index in the marker never exceeds the durable end of the log', 
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   const chain = new RecordChain();
-  node.storage.group(GROUP).noteCommitted(logIndex(99));
+  node.storage.group(GROUP).recordCommitIndex(logIndex(99));
   await node.storage.persist([
     { group: GROUP, records: chain.addMany(3), hardState: { term: term(1), vote: undefined } },
   ]);

@@ -27,7 +27,7 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
   const chain = new RecordChain();
   for (let write = 0; write < 50; write++)
     await node.storage.persist(append(chain.addMany(2, { bytes: 400, events: 2 })));
-  node.storage.group(GROUP).noteCommitted(logIndex(100));
+  node.storage.group(GROUP).recordCommitIndex(logIndex(100));
   await node.close();
   return { dir, chain };
 }
@@ -91,7 +91,7 @@ test('checkpointDue returns each segment start, which becomes a cut point once s
     const index = log.checkpointDue(logIndex(0));
     if (index === undefined) continue;
     assert.equal(log.cutPoint(logIndex(1000)), due.at(-1) ?? 0, 'a compaction point requires its checkpoint');
-    log.noteCommitted(index);
+    log.recordCommitIndex(index);
     assert.equal(log.checkpointDue(logIndex(index + 1)), undefined);
     await node.storage.persist([{ group: GROUP, records: [], checkpoint: { index, state: stateAt(chain, index) } }]);
     assert.equal(log.cutPoint(logIndex(1000)), index);
@@ -156,7 +156,7 @@ test('the state is recoverable after a crash at any point of storing a checkpoin
     const copy = await copyOf(t, dir);
     const disk = new FailingDisk(Number.POSITIVE_INFINITY);
     const node = await openNode(undefined, copy, SEGMENT_BYTES, disk);
-    node.storage.group(GROUP).noteCommitted(index);
+    node.storage.group(GROUP).recordCommitIndex(index);
     disk.changesLeft = changes;
     ended = await node.storage
       .persist([{ group: GROUP, records: [], checkpoint: { index, state: stateAt(chain, index) } }])
@@ -168,7 +168,7 @@ test('the state is recoverable after a crash at any point of storing a checkpoin
     const again = await openNode(t, await copyOf(t, copy), SEGMENT_BYTES);
     const { recovered } = again.storage.group(GROUP);
     assert.deepEqual(recovered.state, stateAt(chain, recovered.commitIndex));
-    again.storage.group(GROUP).noteCommitted(logIndex(30));
+    again.storage.group(GROUP).recordCommitIndex(logIndex(30));
     await again.close();
   }
 });

@@ -10,7 +10,7 @@ import { sealBatches } from '../event-records.js';
 import { checksums, GROUP, readAll, stateAfter } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
 
-const PACING: PurgePacing = { turns: UNSLICED, step: (run) => run(), pace: async () => undefined };
+const PACING: PurgePacing = { slices: UNSLICED, step: (run) => run(), pace: async () => undefined };
 /** The first record is in a sealed segment, and the third in the open one. The fourth acts as the erasure record. */
 const ERASED = { through: logIndex(4), counters: CounterSet.of([1, 5]) };
 
@@ -33,7 +33,7 @@ async function filledLog(seed: number): Promise<{ node: SimulatedNode; records: 
 async function purge({ storage }: SimulatedNode): Promise<void> {
   const log = storage.group(GROUP);
   const stored = log.purge ?? assert.fail();
-  log.noteCommitted(ERASED.through);
+  log.recordCommitIndex(ERASED.through);
   if (stored.through === ERASED.through) return;
   // A Raft group writes these checkpoints as it applies the records.
   const records = await readAll(storage);

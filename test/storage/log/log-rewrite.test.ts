@@ -16,7 +16,7 @@ async function filledLog(seed = 1) {
   await node.until(node.write(GROUP, [chain.add({ membership: membershipOf(1, 2) }), ...chain.addMany(11, LARGE)]));
   await node.until(node.write(GROUP, [chain.add({ membership: membershipOf(1, 2, 3) })]));
   const log = node.storage.group(GROUP);
-  log.noteCommitted(chain.tail.index);
+  log.recordCommitIndex(chain.tail.index);
   const addCutPoint = async (index: number): Promise<number> => {
     await node.until(log.addCutPoint?.(logIndex(index)) ?? assert.fail());
     return log.cutPoint(logIndex(index));

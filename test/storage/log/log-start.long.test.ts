@@ -38,7 +38,7 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
     if (write === 20) await node.storage.persist(append([chain.add({ membership: membershipOf(1, 2, 3) })]));
   }
   const log = node.storage.group(GROUP);
-  log.noteCommitted(logIndex(90));
+  log.recordCommitIndex(logIndex(90));
   await node.storage.persist(append([chain.add()]));
   await node.close();
   // Startup creates the missing checkpoints for committed records.

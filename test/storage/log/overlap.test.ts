@@ -91,7 +91,7 @@ async function filledNode(t: TestContext): Promise<Node> {
   const { disk, storage } = await emptyNode(t);
   for (let at = 0; at < RECORDS.length; at += PER_SEGMENT)
     await storage.persist(append(RECORDS.slice(at, at + PER_SEGMENT)));
-  storage.group(GROUP).noteCommitted(logIndex(COMMITTED));
+  storage.group(GROUP).recordCommitIndex(logIndex(COMMITTED));
   await storage.close();
   const node = await openNode(t, disk);
   assert.equal(node.storage.group(GROUP).cutPoint(logIndex(COMMITTED)), 2 * PER_SEGMENT, 'each write fills a segment');

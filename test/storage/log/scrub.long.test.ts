@@ -35,7 +35,7 @@ async function scrubbedNode(context: TestContext, isAlone = true) {
   const chain = new RecordChain();
   const first = await newNode(context, dataDir, SEGMENT_BYTES);
   for (let write = 0; write < 10; write++) await first.storage.persist(append(chain.addMany(10, COMPRESSIBLE)));
-  first.storage.group(GROUP).noteCommitted(chain.tail.index);
+  first.storage.group(GROUP).recordCommitIndex(chain.tail.index);
   await first.close();
   const seen = { damaged: [] as string[], repaired: [] as string[] };
   const observer = {

@@ -33,7 +33,7 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
   const chain = new RecordChain();
   for (let write = 0; write < 30; write++) await node.storage.persist(append(chain.addMany(2, { bytes: 400 })));
   await readAll(node.storage);
-  node.storage.group(GROUP).noteCommitted(chain.tail.index);
+  node.storage.group(GROUP).recordCommitIndex(chain.tail.index);
   await node.close();
   // Startup creates the missing checkpoints for committed records.
   await (await openNode(t, dir, SEGMENT_BYTES)).close();

@@ -24,7 +24,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
     segmentBytes: 64 * 1024,
     openDatabases,
     tableReaders: openDatabases,
-    healing: { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } },
+    repair: { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } },
     onFailure,
   });
   const segment = await Segment.begin(prepared, {

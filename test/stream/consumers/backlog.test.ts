@@ -9,11 +9,11 @@ test('the backlog excludes settled events, and only unsettled removed events cou
   const group = await TestGroup.create();
   await group.append(jobs(1000));
   await group.work(await group.join(), ({ event }) => event.id.counter === 1);
-  const before = await group.figures();
+  const before = await group.stats();
   assert.deepEqual([before.backlog, before.lag, before.backlogComplete], [1, 1000, true]);
   assert.ok(before.backlogAgeMs >= 500 && before.backlogAgeMs < 5000, `${before.backlogAgeMs} ms`);
   await group.retain(5);
-  const { backlog, backlogAgeMs, lag, skipped } = await group.figures();
+  const { backlog, backlogAgeMs, lag, skipped } = await group.stats();
   assert.deepEqual([backlog, backlogAgeMs, lag, skipped, group.state.acknowledged], [0, 0, 0, 1, 999]);
 });
 
@@ -38,7 +38,7 @@ test('a removed event that is in flight during an order change counts as skipped
 test('the backlog of a group without consumers counts only matching events, after retention and failover', async () => {
   const group = await TestGroup.create(MAILS);
   await group.append(jobs(1000));
-  const before = await group.figures();
+  const before = await group.stats();
   assert.deepEqual([before.backlog, before.lag], [0, 1000]);
   await group.append(jobs(10, '/mails'));
   const known = group.stream.consumers.statsOf(group.state);
@@ -46,7 +46,7 @@ test('the backlog of a group without consumers counts only matching events, afte
   await group.retain(7);
   await group.retain(4);
   await group.failOver();
-  const { backlog, lag, skipped } = await group.figures();
+  const { backlog, lag, skipped } = await group.stats();
   assert.deepEqual([backlog, lag, skipped], [4, 4, 6]);
 });
 
@@ -56,9 +56,9 @@ test('in a stream with maxBytes, events lost to retention are counted without wr
   await group.append([...jobs(100), ...jobs(10, '/mails')]);
   await group.retain(7);
   await group.retain(4);
-  assert.deepEqual([(await group.figures()).skipped, group.state.skipped], [6, 0]);
+  assert.deepEqual([(await group.stats()).skipped, group.state.skipped], [6, 0]);
   await group.work(await group.join());
-  assert.deepEqual([(await group.figures()).skipped, group.state.skipped, group.state.acknowledged], [6, 6, 4]);
+  assert.deepEqual([(await group.stats()).skipped, group.state.skipped, group.state.acknowledged], [6, 6, 4]);
 });
 
 test('parked and replayed events are counted while their copies are retained', async () => {
@@ -68,19 +68,19 @@ test('parked and replayed events are counted while their copies are retained', a
   await group.work(member, () => true);
   member.handle.leave();
   await group.retain(4);
-  assert.equal((await group.figures()).parked, 4);
+  assert.equal((await group.stats()).parked, 4);
   await group.run(
     group.stream.consumers.unpark('a', async () => ({ copies: [[9, 11]], count: 3, lost: 0, isReplay: true })),
   );
   await group.retain(3);
-  const { parked, backlog } = await group.figures();
+  const { parked, backlog } = await group.stats();
   assert.deepEqual([parked, backlog], [1, 2]);
 });
 
 test('recounting an unchanged backlog does not read the log', async (context) => {
   const group = await TestGroup.create();
   await group.append(jobs(100));
-  await group.figures();
+  await group.stats();
   const { mock } = context.mock.method(group.stream.group, 'read');
-  assert.deepEqual([(await group.figures()).backlog, mock.callCount()], [100, 0]);
+  assert.deepEqual([(await group.stats()).backlog, mock.callCount()], [100, 0]);
 });

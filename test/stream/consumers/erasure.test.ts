@@ -10,7 +10,7 @@ const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/s
 
 async function erase(group: TestGroup, glob: string): Promise<void> {
   const selector = compileErasureSelector({ filter: { globs: [glob] } });
-  const erasing = group.stream.erasures.erase({ selector, account: '', reason: '' });
+  const erasing = group.stream.eraser.erase({ selector, account: '', reason: '' });
   await Promise.all([erasing, group.cluster.advance(500)]);
 }
 
@@ -32,11 +32,11 @@ test("an erasure removes a deferred namespace's cursor, and the other cursors su
 
   await erase(group, '/stuck/ann');
   await group.failOver();
-  assert.equal((await group.figures()).backlog, 150);
+  assert.equal((await group.stats()).backlog, 150);
   const member = await group.join();
   await group.cluster.advance(5000);
   assert.deepEqual(await group.work(member), consecutive(151, 150));
-  assert.deepEqual([group.state.deferred, (await group.figures()).lag], [undefined, 0]);
+  assert.deepEqual([group.state.deferred, (await group.stats()).lag], [undefined, 0]);
 
   const replayed = StreamMachine.initial();
   for (const record of await purgedLog(group)) {

@@ -25,9 +25,9 @@ test('a stuck namespace blocks no other, and its backlog takes neither memory no
   await group.failOver();
   await group.append(['/stuck', '/later']);
   assert.equal((await group.work(await group.join(), isStuck)).length, 1);
-  assert.equal((await group.figures()).backlog, 80_001);
+  assert.equal((await group.stats()).backlog, 80_001);
   await group.retain(5);
-  const { backlog, skipped } = await group.figures();
+  const { backlog, skipped } = await group.stats();
   assert.deepEqual([backlog, skipped], [3, 79_998]);
 });
 
@@ -43,7 +43,7 @@ test('events of a stuck namespace that retention removes are estimated if counti
   };
   context.mock.method(SkipCount.prototype, 'prepare', readOnce);
   await group.retain(1);
-  const { skipped } = await group.figures();
+  const { skipped } = await group.stats();
   assert.ok(Math.abs(skipped - 2000) <= 20, `skipped ${skipped} of 2000`);
 });
 
@@ -72,7 +72,7 @@ for (let seed = 1; seed <= scaled(3, 60); seed++)
       const failing = round === 0 ? 1 : random() / 2;
       done.push(...(await group.work(member, (each) => isStuck(each) && random() < failing, 2000)));
       hasDeferred ||= group.state.deferred !== undefined;
-      assert.equal((await group.figures()).backlog, namespaces.length - done.length);
+      assert.equal((await group.stats()).backlog, namespaces.length - done.length);
       if (random() < 0.6) continue;
       await group.failOver();
       if (changesOrder) await group.set({ order: random() < 0.5 ? 'none' : 'namespace' });
@@ -87,7 +87,7 @@ for (let seed = 1; seed <= scaled(3, 60); seed++)
       const own = done.filter((counter) => namespaces[counter - 1] === name);
       assert.deepEqual(own, ascending(own));
     }
-    assert.deepEqual([hasDeferred, group.state.deferred, (await group.figures()).lag], [true, undefined, 0]);
+    assert.deepEqual([hasDeferred, group.state.deferred, (await group.stats()).lag], [true, undefined, 0]);
   });
 
 for (const order of ['all', 'namespace'] as const)

@@ -50,7 +50,7 @@ for (const [name, settings] of Object.entries({ template: BY_ORDER, tag: BY_TAG 
     const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/orders/7/');
     assert.deepEqual(await group.work(await group.join(), isStuck, 60_000), [201]);
     assert.equal(group.state.deferred?.length, 1);
-    assert.equal((await group.figures()).backlog, 200);
+    assert.equal((await group.stats()).backlog, 200);
     await assert.rejects(group.update({ orderBy: [{ namespace: '/orders' }] }), /a key is far behind/);
     await group.failOver();
     const consumer = await group.join();
@@ -112,13 +112,13 @@ test('a declined event uses no attempt, blocks its key, and goes to a consumer t
   const old = await group.join();
   await group.settle(old, { refused: [{ id: take(old, 1), isReleased: true, isDeclined: true }] });
   assert.deepEqual(await group.work(old), [3]);
-  assert.equal((await group.figures()).declined, 1);
+  assert.equal((await group.stats()).declined, 1);
   const newer = await group.join();
   assert.deepEqual(
     newer.inbox.map(({ event, attempt }) => [event.id.counter, attempt]),
     [[1, 1]],
   );
-  assert.deepEqual([(await group.figures()).declined, group.state.redelivered], [0, 0]);
+  assert.deepEqual([(await group.stats()).declined, group.state.redelivered], [0, 0]);
 });
 
 const ORDERS: readonly Partial<GroupSettings>[] = [{}, BY_ORDER, BY_TAG, { order: 'all' }, { order: 'none' }];
@@ -178,5 +178,5 @@ for (let seed = 1; seed <= scaled(6, 300); seed++)
     assert.equal(done.size + rest.length, appended);
     assert.equal(group.state.acknowledged + group.state.parked, appended);
     await group.cluster.advance(2000);
-    assert.equal((await group.figures()).lag, 0);
+    assert.equal((await group.stats()).lag, 0);
   });

@@ -105,7 +105,7 @@ export class TestGroup {
     }
   }
 
-  figures(): Promise<ConsumerGroupStats> {
+  stats(): Promise<ConsumerGroupStats> {
     return this.run(this.stream.consumers.count(this.state, 1000));
   }
 

@@ -225,7 +225,7 @@ class MemoryLog implements GroupLog {
     return this.disk.records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
   }
 
-  noteCommitted(index: LogIndex): void {
+  recordCommitIndex(index: LogIndex): void {
     if (index > this.disk.commitIndex) this.disk.commitIndex = index;
   }
 }

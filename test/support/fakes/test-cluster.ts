@@ -83,7 +83,7 @@ export class TestCluster {
   private readonly founders: Membership;
   private readonly disks = new Map<ActorId, Map<GroupId, GroupDisk>>();
   private readonly queue = new EventQueue();
-  private readonly turns = new ProcessScheduler(this.queue);
+  private readonly scheduler = new ProcessScheduler(this.queue);
   private readonly links: Links;
   private held: (() => void)[] = [];
 
@@ -94,7 +94,7 @@ export class TestCluster {
     this.streams = Array.from({ length: options.streams ?? 1 }, (_, position) => groupId(position + 1));
     this.links = new Links({
       queue: this.queue,
-      turns: this.turns,
+      scheduler: this.scheduler,
       hosts: this.nodes,
       answerMs: LIMITS.outcomeWaitMs,
       notifyDelayMs: () => 0,
@@ -131,7 +131,7 @@ export class TestCluster {
     let drawn = 0;
     const process: Process = new Process({
       host: node,
-      turns: this.turns,
+      scheduler: this.scheduler,
       clockOn: (schedule) => new TestClock({ queue: this.queue, schedule, rate: 1, offsetMs: () => 0 }),
       clockChecks: CLOCK_CHECKS,
       random: random ?? (() => (actor % 10) / 10 + ++drawn / 2 ** 30),

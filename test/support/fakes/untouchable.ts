@@ -23,7 +23,7 @@ export function isUntouchable(value: unknown): boolean {
 
 /** Returns a service whose dependencies all throw, so it can only reject calls. */
 export function stubService(): Service {
-  const options: Omit<ServiceOptions, 'reading'> = {
+  const options: Omit<ServiceOptions, 'readResources'> = {
     streams: untouchable('streams'),
     limits: { eventDataBytes: LIMITS.eventDataBytes },
     metrics: untouchable('metrics'),
@@ -35,5 +35,5 @@ export function stubService(): Service {
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
   };
-  return new Service({ ...options, reading: new ReadResources() });
+  return new Service({ ...options, readResources: new ReadResources() });
 }

@@ -9,8 +9,8 @@ import { freePort } from '../support/processes/free-ports.js';
 
 test('a channel that keeps reconnecting to a closed port retains only its newest sockets', async () => {
   const port = await freePort();
-  const dialling = new Dialer();
-  const address = dialling.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;
+  const dialer = new Dialer();
+  const address = dialer.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;
   const sockets: WeakRef<object>[] = [];
   for (let attempt = 0; attempt < 3 * LIMITS.openSocketsPerChannel; attempt++) {
     const socket = connect(address);
@@ -21,6 +21,6 @@ test('a channel that keeps reconnecting to a closed port retains only its newest
   const kept = sockets.filter((socket) => socket.deref() !== undefined).length;
   // The last one or two sockets may still be referenced from the stack.
   assert.ok(kept <= LIMITS.openSocketsPerChannel + 2, `${kept} of ${sockets.length} sockets are still referenced`);
-  dialling.destroySockets();
+  dialer.destroySockets();
   assert.throws(() => connect(address), /the connection is closed/);
 });

@@ -1,5 +1,5 @@
 /** Creates zeroed counters of the scenarios that a run covered. A run that covers too few proves nothing. */
-export function noFigures() {
+export function emptyStats() {
   return {
     elections: 0,
     crashes: 0,
@@ -99,13 +99,13 @@ function noCorruption() {
   };
 }
 
-export type Figures = ReturnType<typeof noFigures>;
+export type SimulationStats = ReturnType<typeof emptyStats>;
 
-export function figureNames(figures: Figures): (keyof Figures)[] {
-  const isFigure = (name: string): name is keyof Figures => Object.hasOwn(figures, name);
-  return Object.keys(figures).filter(isFigure);
+export function statNames(stats: SimulationStats): (keyof SimulationStats)[] {
+  const isStat = (name: string): name is keyof SimulationStats => Object.hasOwn(stats, name);
+  return Object.keys(stats).filter(isStat);
 }
 
-export function addFigures(total: Figures, figures: Figures): void {
-  for (const name of figureNames(total)) total[name] += figures[name];
+export function addStats(total: SimulationStats, stats: SimulationStats): void {
+  for (const name of statNames(total)) total[name] += stats[name];
 }

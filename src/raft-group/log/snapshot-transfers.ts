@@ -1,18 +1,18 @@
 import { createHash } from 'node:crypto';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import type { Output, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
+import type { RaftOutput, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../../wire/index.js';
 import type { GroupParts } from '../group-parts.js';
 
 /** Sends snapshots to followers that need compacted records, and installs the snapshots that a leader sends. */
-export class Snapshots {
+export class SnapshotTransfers {
   /** The most recently installed snapshot. */
   installed: Checkpoint | undefined;
   private readonly parts: Pick<GroupParts, 'group' | 'core' | 'log' | 'stored' | 'transport' | 'inbox' | 'state'>;
   private readonly sender: SnapshotSender;
   private readonly receiver = new SnapshotReceiver();
 
-  constructor(parts: Snapshots['parts']) {
+  constructor(parts: SnapshotTransfers['parts']) {
     this.parts = parts;
     this.sender = new SnapshotSender(parts);
   }
@@ -32,7 +32,7 @@ export class Snapshots {
     }
   }
 
-  processOutput({ snapshotChunk, snapshotResults }: Output): void {
+  processOutput({ snapshotChunk, snapshotResults }: RaftOutput): void {
     if (snapshotChunk !== undefined) this.take(snapshotChunk.from, snapshotChunk.message);
     for (const result of snapshotResults) this.sender.acknowledged(result);
   }
@@ -96,7 +96,7 @@ export class SnapshotSender {
   }
 
   /** Sends the next chunk, if any. After the last one, the follower reports when the snapshot is durable. */
-  acknowledged({ from, index, receivedBytes }: Output['snapshotResults'][number]): void {
+  acknowledged({ from, index, receivedBytes }: RaftOutput['snapshotResults'][number]): void {
     const transfer = this.transfers.get(from);
     if (transfer?.plan.index !== index || transfer.plan.term !== this.options.core.term) return;
     if (receivedBytes < transfer.whole.byteLength) this.sendFrom(from, receivedBytes);
