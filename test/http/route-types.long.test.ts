@@ -24,7 +24,8 @@ declare const flag: boolean;
 declare const upgrade: Upgrade;`;
 
 const route = (schema: string, result: string): string =>
-  `apiRoute('GET', '/{id}', OPERATIONS.listJobs, { summary: '', response: ${schema} }, async ({ names }) => (${result}))`;
+  `apiRoute('GET', '/{id}', OPERATIONS.listJobs, { summary: '', response: ${schema} }, ` +
+  `async ({ names }) => (${result}))`;
 const bare = (entry: string, result = '{}'): string =>
   `apiRoute('GET', '/', ${entry}, { summary: '' }, async () => (${result}))`;
 const streamed = (name: string, item: string, rest: string): string =>

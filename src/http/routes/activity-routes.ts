@@ -40,11 +40,11 @@ export function activityRoutes({ activity }: Service): Route[] {
         return {
           nodes: nodes.map((node) => ({
             actorId: node.actorId,
+            replicaLag: node.replicaLag,
             uptimeMs: node.uptimeMs,
             eventsIn: node.eventsIn,
             eventsOut: node.eventsOut,
             appendLatency: node.appendLatency,
-            replicaLag: node.replicaLag,
             diskFreeBytes: node.diskFreeBytes,
             diskMinFreeBytes: node.diskMinFreeBytes,
           })),
