@@ -16,7 +16,7 @@ import {
   vagueNames,
   wideLines,
 } from './tidy-rules.js';
-import { lateFields, programOf } from './wiring-rules.js';
+import { lateFields } from './wiring-rules.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const versions = v.record(v.string(), v.string());
@@ -57,7 +57,7 @@ test('no file contains local paths or registry hosts', () => none(tracesOfWorkpl
 test('pure folders use no clock, randomness, async code or process state', () => none(impurities(ROOT)));
 test('pure folders take no injected callbacks', () => none(callbacksIntoDecisions(ROOT)));
 
-test('no class exposes a field before it is assigned', () => none(lateFields(ROOT, programOf(ROOT))));
+test('no class exposes a field before it is assigned', () => none(lateFields(ROOT)));
 
 test('npm scripts use no shell syntax beyond &&', () => none(shellSyntax(manifest.scripts)));
 

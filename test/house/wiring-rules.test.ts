@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantedTree } from './planted-tree.js';
-import { lateFields, programOf } from './wiring-rules.js';
+import { lateFields } from './wiring-rules.js';
 
 const { tree, plant, remove } = plantedTree();
 
@@ -18,7 +18,7 @@ export class Hasty {
 `;
 test('the wiring rule detects a field that is exposed before assignment', () => {
   plant('src/node/hasty.ts', HASTY);
-  assert.deepEqual(lateFields(tree, programOf(tree)), [
+  assert.deepEqual(lateFields(tree), [
     'src/node/hasty.ts: a callback that reads Hasty.second is passed on before that field is assigned',
   ]);
   remove('src/node/hasty.ts');

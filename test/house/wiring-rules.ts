@@ -1,25 +1,14 @@
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { relative } from 'node:path';
 import ts from 'typescript';
 import type { Finding } from './tidy-rules.js';
-
-/** Creates a TypeScript program from the tsconfig.json in `root`, for rules that need type information. */
-export function programOf(root: string): ts.Program {
-  const config = ts.getParsedCommandLineOfConfigFile(
-    join(root, 'tsconfig.json'),
-    {},
-    { ...ts.sys, onUnRecoverableConfigFileDiagnostic: () => undefined },
-  );
-  if (config === undefined) throw new Error(`${root} has no tsconfig.json that can be read`);
-  const ours = config.fileNames.filter((path) => isProduction(relativeTo(root, path)));
-  return ts.createProgram(ours, config.options);
-}
 
 /**
  * Finds constructors that pass out a callback that reads a field that is not assigned yet. Such a callback only works
  * if it happens to be called late, and suggests that the classes are split in the wrong place.
  */
-export function lateFields(root: string, program: ts.Program): Finding[] {
-  return productionClasses(root, program).flatMap(([path, node]) => {
+export function lateFields(root: string): Finding[] {
+  return productionClasses(root).flatMap(([path, node]) => {
     const late = [...new Set(lateFieldsOf(node))].map((field) => `${node.name?.text}.${field}`);
     return late.map((field) => `${path}: a callback that reads ${field} is passed on before that field is assigned`);
   });
@@ -80,22 +69,14 @@ function visit(node: ts.Node, see: (node: ts.Node) => void): void {
   ts.forEachChild(node, (child) => visit(child, see));
 }
 
-function productionClasses(root: string, program: ts.Program): [path: string, node: ts.ClassDeclaration][] {
-  return program.getSourceFiles().flatMap((source) => {
-    const path = relativeTo(root, source.fileName);
-    if (!isProduction(path) || path.startsWith('src/wire/gen/')) return [];
+function productionClasses(root: string): [path: string, node: ts.ClassDeclaration][] {
+  return ts.sys.readDirectory(root, ['.ts'], ['src/wire/gen'], ['src', 'cli']).flatMap((file) => {
+    const path = relative(root, file);
+    const source = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest, true);
     return source.statements.filter(ts.isClassDeclaration).map((node): [string, ts.ClassDeclaration] => [path, node]);
   });
 }
 
 function constructorOf(node: ts.ClassDeclaration): ts.ConstructorDeclaration | undefined {
   return node.members.find(ts.isConstructorDeclaration);
-}
-
-function relativeTo(root: string, path: string): string {
-  return path.startsWith(`${root}/`) ? path.slice(root.length + 1) : path;
-}
-
-function isProduction(path: string): boolean {
-  return /^(src|cli)\//.test(path);
 }
