@@ -75,7 +75,8 @@ const CHECKS: Record<string, () => Promise<void>> = {
   },
 
   async postgres() {
-    const sizes = '--rounds 1 --events 2000 --large-events 2000 --seconds 0.05 --warm-up 0.05 --pause 0.05';
+    // With fewer aggregates, most of the 64 commands in flight would conflict.
+    const sizes = '--rounds 1 --events 20000 --large-events 2000 --seconds 0.05 --warm-up 0.05 --pause 0.05';
     const line = `postgres --scenarios standard,writer,tags,large ${sizes} --chart ${folder}/chart.svg`;
     const rows = await rowsOf(line, { POSTGRES_BIN: programFolder() });
     assert.equal(column(rows, 'scenario').join(' '), 'standard standard writer writer tags large large');
