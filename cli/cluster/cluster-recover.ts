@@ -94,6 +94,9 @@ What to do next:
 2. Start this node as before: flotilla -d ${dataDir} -A ${actorId} …
 3. Start new nodes on empty directories, with this node as --peer-addr. They copy
    all events and vote once they have caught up; the former actor ids can be reused.
+
+If this is a copy for staging, skip step 1: the original cluster keeps running on its data.
+Start the copy with --no-webhooks; see docs/operations/staging.md.
 `;
 }
 

@@ -6,7 +6,6 @@ import {
   markAsCopy,
   type NodeDirectory,
   openStorage,
-  requireNoCopyNote,
   SpaceGuard,
   type StorageOptions,
 } from '../storage/index.js';
@@ -100,7 +99,6 @@ export class NodeSupervisor {
     const { directory } = volume;
     const { predecessor } = directory.identity;
     try {
-      await requireNoCopyNote(directory);
       if (predecessor !== undefined) logResync(logging, predecessor.reason, undefined);
       const security = nodeSecurityOf(config);
       const channel = environment.channel ?? security?.channel;

@@ -43,6 +43,8 @@ export class FlotillaNode implements NodeBackend {
   private phase: Phase = 'forming';
   private self: Member;
   private formation: Formation | undefined;
+  /** The reason for `/readyz` while the node waits for a process that may be its original. */
+  private pausedOriginal: string | undefined;
   private memberReadiness: MemberReadiness | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
   private boundHttpPort: number | undefined;
@@ -242,7 +244,10 @@ export class FlotillaNode implements NodeBackend {
       // not ask to join before the probe has ended.
       const { signal } = this.forming;
       const known = parts.directory.identity.clusterId === undefined ? undefined : await formation.form(signal);
-      await requireNoRunningOriginal(parts, self, signal);
+      await requireNoRunningOriginal(parts, self, signal, (reason) => {
+        this.pausedOriginal = reason;
+      });
+      this.pausedOriginal = undefined;
       const founded = known ?? (await formation.form(signal));
       if (this.phase !== 'forming') return;
       await joinCluster(parts, self, founded);
@@ -296,6 +301,7 @@ export class FlotillaNode implements NodeBackend {
     const { formation } = this;
     switch (this.phase) {
       case 'forming':
+        if (this.pausedOriginal !== undefined) return [this.pausedOriginal];
         return [formation?.purpose ?? 'the node is starting', ...(formation?.waitingFor ?? [])];
       case 'serving':
         return this.memberReadiness?.reasons ?? ['the node is starting'];

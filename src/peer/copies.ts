@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, type Member, type NodeInstance } from '../base/index.js';
-import { type BootHistory, type BootRegistry, type Hello, includesBoot, latestBoot } from './hello.js';
+import { type BootHistory, type BootRegistry, foreign, type Hello, includesBoot, latestBoot } from './hello.js';
 import type { ProbeAnswer } from './probe.js';
 
 /** The error that stops a copy. `original` has the address at which it answered. */
@@ -45,7 +45,7 @@ export class CopyDetector {
   }
 
   /**
-   * Rejects with the reason COPIED_DIRECTORY if the caller is a copy, and with a temporary error if that cannot be
+   * Rejects with the reason COPIED_DIRECTORY if the caller is a copy, and with another error if that cannot be
    * decided yet. The caller must have proved its identity.
    */
   async requireOriginal(caller: Hello): Promise<void> {
@@ -86,6 +86,12 @@ export class CopyDetector {
       // The keepalive closes the link within seconds if the process is gone.
       throw new FlotillaError('NOT_READY', `actor ${member.actor} may still be running at ${member.address}`);
     }
+    // The caller may be a copy whose original is paused or restarting. Recording its boot would make the original
+    // resync, and a member cannot take part before it is reachable anyway.
+    if (answer === undefined && !hasMoved && linkedAddress(member) === undefined)
+      throw foreign(
+        `actor ${member.actor} does not answer at its address ${member.address}; check its --advertise and the network`,
+      );
     if (hasMoved && this.isInMajorityWithout(member)) await this.requireNoCopiesSeen(caller);
   }
 

@@ -42,7 +42,7 @@ export async function probe(
       timer = setTimeout(() => {
         if (client.isReady) timer = setTimeout(giveUp, LIMITS.peerHandshakeGraceMs).unref();
         else giveUp();
-      }, LIMITS.peerDialTimeoutMs).unref();
+      }, LIMITS.peerRedialTimeoutMs).unref();
       call.onHeaders((header) => {
         try {
           handshake.verifyHeaders(header);

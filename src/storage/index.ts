@@ -11,7 +11,6 @@ export {
   nodePathOf,
   openNodeDirectory,
   openPrivateDirectory,
-  requireNoCopyNote,
   securedMarkerPath,
   withNextBoot,
   withStamps,

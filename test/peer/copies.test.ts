@@ -13,6 +13,7 @@ import {
   newInstance,
   portOf,
   RememberedBoots,
+  recordingLogger,
   startNode,
   type TestNode,
   type TestNodeOptions,
@@ -67,6 +68,20 @@ for (const [what, history] of Object.entries({
 test("a copy that advertises its original's address is refused", async (context) => {
   const { two, start } = await running(context);
   await assertRefused(await start(two, { port: portOf(await moved(two)), ...booted('12c') }));
+});
+
+test("a copy that advertises its original's address does not displace it during a restart", async (context) => {
+  const { one, two, first, second, memory, start } = await running(context);
+  await second.kill();
+  await until(() => !first.links.isLinkedWith(two), 'the link has closed');
+  const { logger, lines } = recordingLogger('error');
+  const copy = await start(two, { logger, port: portOf(await moved(two)), ...booted('12c') });
+  await until(() => copy.links.isLinkedWith(one) || lines.length > 0, 'the peer has answered');
+  assert.deepEqual(memory.lastBoot(two.instance), { bootCounter: 2, bootId: idOf('2') });
+  const restarted = await start(two, booted('123'));
+  await linked(restarted, one);
+  await assertRefused(copy);
+  assert.deepEqual(restarted.fatal, []);
 });
 
 test('a refused copy that keeps dialing stays refused while its original restarts', async (context) => {

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { FlotillaError } from '../../base/index.js';
-import { readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
-import type { NodeDirectory } from './node-directory.js';
+import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
+import type { NodeIdentity } from './node-files.js';
 
 /**
  * The checked file `copied` marks a directory as a copy of a member. Without it, a copy that a service manager keeps
@@ -13,25 +13,30 @@ interface CopyNote {
   readonly evidence: string;
 }
 
-const pathOf = ({ path }: NodeDirectory): string => join(path, 'copied');
+interface Folder {
+  readonly path: string;
+  readonly disk: Disk;
+  readonly identity: NodeIdentity;
+}
 
-const clusterIdOf = ({ identity }: NodeDirectory): string | undefined =>
-  identity.clusterId ?? identity.predecessor?.clusterId;
+const pathOf = ({ path }: Folder): string => join(path, 'copied');
+
+const clusterIdOf = ({ identity }: Folder): string | undefined => identity.clusterId ?? identity.predecessor?.clusterId;
 
 /** Durably marks the directory as a copy, and returns the error that explains this to the operator. */
-export async function markAsCopy(directory: NodeDirectory, evidence: string): Promise<FlotillaError> {
+export async function markAsCopy(directory: Folder, evidence: string): Promise<FlotillaError> {
   const note: CopyNote = { clusterId: clusterIdOf(directory), evidence };
   await replaceCheckedFile(directory.disk, pathOf(directory), note);
   return refusalOf(directory, note);
 }
 
 /** Throws FOREIGN_NODE if the directory is marked as a copy. */
-export async function requireNoCopyNote(directory: NodeDirectory): Promise<void> {
+export async function requireNoCopyNote(directory: Folder): Promise<void> {
   const note = await unlessDataLoss(readCheckedFile<CopyNote>(directory.disk, pathOf(directory)));
   if (note !== undefined && note.clusterId === clusterIdOf(directory)) throw refusalOf(directory, note);
 }
 
-function refusalOf(directory: NodeDirectory, { evidence }: CopyNote): FlotillaError {
+function refusalOf(directory: Folder, { evidence }: CopyNote): FlotillaError {
   return new FlotillaError(
     'FOREIGN_NODE',
     `${evidence}. To turn the copy into a separate cluster, run "flotilla cluster recover" on it. If the original ` +

@@ -1,7 +1,7 @@
 /** Manages a node's directory: its lock, identity, known members and resync. */
 
 export * from './boot-stamps.js';
-export { markAsCopy, requireNoCopyNote } from './copy-note.js';
+export { markAsCopy } from './copy-note.js';
 export { readCurrentIdentity } from './current-identity.js';
 export { DirectoryGuard } from './directory-guard.js';
 export { lockDirectory, lockDirectoryForReading } from './directory-lock.js';

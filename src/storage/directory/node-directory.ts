@@ -21,6 +21,7 @@ import {
 } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 import { withStamps } from './boot-stamps.js';
+import { requireNoCopyNote } from './copy-note.js';
 import { readCurrentIdentity } from './current-identity.js';
 import type { DirectoryGuard } from './directory-guard.js';
 import { type DirectoryLock, isLockedByThisThread, lockDirectory, lockFileIn } from './directory-lock.js';
@@ -71,7 +72,7 @@ export function nodePathOf(dataDir: string, actor: ActorId): string {
  * unchanged and throw:
  *
  * - INVALID_ARGUMENT if the directory is in use or not writable, or if the actor id is probably a mistake.
- * - FOREIGN_NODE if it belongs to another actor, has an unknown format, or is corrupt or incomplete.
+ * - FOREIGN_NODE if it belongs to another actor, is a refused copy, has an unknown format, or is corrupt or incomplete.
  */
 export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<NodeDirectory> {
   const { dataDir, actor, hasPeers, guard, ballasted = nodeDisk } = options;
@@ -307,6 +308,8 @@ async function establishIdentity(
     if (begun === undefined) throw error;
     identity = begun.identity;
   }
+  // A restart loop must not count as boots. They would displace those by which peers detect that the copy is outdated.
+  await requireNoCopyNote({ path, disk: nodeDisk, identity });
   const started = withNextBoot(identity);
   await withWriteErrors(path, async () => {
     await mkdir(groupsPathOf(path), { recursive: true, mode: 0o700 });

@@ -102,6 +102,36 @@ test(
   }),
 );
 
+for (const isSecure of [false, true]) {
+  test(
+    `a copy of a paused ${isSecure ? 'secured ' : ''}member stops when it resumes, and moves in only if it ends`,
+    withReadyCluster({ isSecure }, async (cluster, context) => {
+      const original = cluster.node(3);
+      const startWaitingCopy = async (): Promise<ClusterNode> => {
+        original.pause();
+        const [copy] = (await copiesOf(context, cluster, [original])).nodes;
+        copy.start();
+        const log = (): string => readFileSync(copy.logPath, 'utf8');
+        await until('the copy waits or joins', () => /may be paused|link to a peer is open/.test(log()));
+        assert.match(log(), /may be paused/);
+        return copy;
+      };
+      const copy = await startWaitingCopy();
+      original.resume();
+      assert.equal((await copy.end()).code, 1);
+      assert.match(copy.lastLogLines(), /is a copy/);
+      await assertUnharmed(cluster);
+
+      const moved = await startWaitingCopy();
+      assert.equal((await moved.kill('SIGTERM')).code, 0);
+      moved.start();
+      await until('it explains its wait', async () => /may be paused/.test(String((await moved.readiness())?.reasons)));
+      await original.kill();
+      await cluster.ready([moved]);
+    }),
+  );
+}
+
 test(
   'incomplete copies do not resync in the place of their originals',
   withEmbeddedCluster({}, async (cluster, context) => {
