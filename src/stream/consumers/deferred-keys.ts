@@ -34,7 +34,7 @@ export interface FeedPosition {
 
 /**
  * Tracks deferred ordering keys. The backlog of such a key stays in the log, so that it cannot fill the consumer
- * group's memory, and the consumer group's `GroupFeed` skips its events. Each key has its own cursor and is reloaded through
+ * group's memory, and `GroupFeed` skips its events. Each key has its own cursor and is reloaded through
  * the index, a few events at a time, until it has caught up.
  */
 export class DeferredKeys {
