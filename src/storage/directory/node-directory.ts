@@ -72,7 +72,8 @@ export function nodePathOf(dataDir: string, actor: ActorId): string {
  * unchanged and throw:
  *
  * - INVALID_ARGUMENT if the directory is in use or not writable, or if the actor id is probably a mistake.
- * - FOREIGN_NODE if it belongs to another actor, is a refused copy, has an unknown format, or is corrupt or incomplete.
+ * - FOREIGN_NODE if it belongs to another actor, is a refused copy, has an unknown format, or is corrupt or
+ *   incomplete.
  */
 export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<NodeDirectory> {
   const { dataDir, actor, hasPeers, guard, ballasted = nodeDisk } = options;
