@@ -142,8 +142,8 @@ export function acknowledgeDurable(server: ServerState): void {
 }
 
 /**
- * Acknowledges only entries that are durable and match the leader's log. If `isRequested` is set, this responds even without
- * progress, unless a write in progress will trigger a response.
+ * Acknowledges only entries that are durable and match the leader's log. If `isRequested` is set, this responds even
+ * without progress, unless a write in progress will trigger a response.
  */
 export function acknowledge(server: ServerState, leader: ActorId, isRequested: boolean): void {
   const index = logIndex(Math.min(server.durability.durableIndex, server.matchedIndex));

@@ -328,7 +328,7 @@ export class ProducerConnection {
   }
 
   /**
-   * Picks the host to try after a failure. `isResponsive` is true if the node is responsive and only rejected the request.
+   * Picks the host to try after a failure. `isResponsive` is true if the node only rejected the request.
    */
   private chooseHost(address: string, error: FlotillaError, isResponsive: boolean): void {
     const { hosts, followLeader } = this.options;

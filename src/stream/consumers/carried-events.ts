@@ -14,7 +14,7 @@ export class CarriedEvents {
 
   /** The highest key of a carried event, settled or not, or 0. */
   get lastKey(): number {
-    return [...this.settled, ...this.all().map(({ key }) => key)].reduce((most, key) => Math.max(most, key), 0);
+    return [...this.settled, ...this.all().map(({ key }) => key)].reduce((max, key) => Math.max(max, key), 0);
   }
 
   all(): OpenEvent[] {

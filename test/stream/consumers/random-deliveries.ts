@@ -71,7 +71,7 @@ export async function randomDeliveries(seed: number, afterStep: (group: TestGrou
     }));
   const erase = (): Promise<unknown> => {
     const selector = compileErasureSelector({ filter: { globs: [pick(NAMESPACES)] } });
-    return group.stream.erasures.erase({ selector, account: '', reason: '' });
+    return group.stream.eraser.erase({ selector, account: '', reason: '' });
   };
   const weighted: [weight: number, action: () => unknown][] = [
     [

@@ -43,7 +43,7 @@ test('random deliveries take exactly the allowed transitions, and each state mat
   for (let seed = 1; seed <= scaled(20, 400); seed++)
     await context.test(`seed ${seed}`, async () => {
       const group = await randomDeliveries(seed, checkHolders);
-      const { backlog, inFlight } = await group.figures();
+      const { backlog, inFlight } = await group.stats();
       assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
     });
   const allowed = Object.entries(TRANSITIONS).flatMap(([from, next]) => next.map((to) => `${from} to ${to}`));
