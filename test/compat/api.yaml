@@ -43,6 +43,7 @@ exports:
     metrics-streams?: [ string, "true", { Array<0>: string } ]
     min-free-space?: [ string, "true", { Array<0>: string } ]
     no-console?: [ string, "true", { Array<0>: string } ]
+    no-webhooks?: [ string, "true", { Array<0>: string } ]
     peer-addr?: [ string, "true", { Array<0>: string } ]
     port?: [ string, "true", { Array<0>: string } ]
     rate-limit?: [ string, "true", { Array<0>: string } ]
@@ -388,6 +389,7 @@ exports:
       '"metrics-streams"',
       '"min-free-space"',
       '"no-console"',
+      '"no-webhooks"',
       '"peer-addr"',
       '"port"',
       '"rate-limit"',
@@ -444,6 +446,7 @@ exports:
         '"metrics-streams"',
         '"min-free-space"',
         '"no-console"',
+        '"no-webhooks"',
         '"peer-addr"',
         '"port"',
         '"rate-limit"',
@@ -801,6 +804,7 @@ exports:
             '"metrics-streams"',
             '"min-free-space"',
             '"no-console"',
+            '"no-webhooks"',
             '"peer-addr"',
             '"port"',
             '"rate-limit"',
@@ -876,6 +880,7 @@ exports:
             '"metrics-streams"',
             '"min-free-space"',
             '"no-console"',
+            '"no-webhooks"',
             '"peer-addr"',
             '"port"',
             '"rate-limit"',
@@ -1325,12 +1330,14 @@ exports:
       '"APPEND_OVERLOAD"',
       '"CONNECTION_LIMIT"',
       '"CONNECTION_REFUSED"',
+      '"COPIED_DIRECTORY"',
       '"EVENTS_ERASED"',
       '"IDEMPOTENCY_KEY_REUSED"',
       '"INCARNATION_MISMATCH"',
       '"INVALID_TOKEN"',
       '"MALFORMED_MESSAGE"',
       '"PROTOCOL_MISMATCH"',
+      '"TOO_MANY_EVENTS"',
       '"UNKNOWN_DEFINITION"'
     ]
   flotilla/client type Event: $Event
@@ -1418,6 +1425,7 @@ exports:
   flotilla/client type Replica: $Replica
   flotilla/client type ReplicaPurge: $ReplicaPurge
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
+  flotilla/client type RetentionPreview: $RetentionPreview
   flotilla/client type Retry: $Retry
   flotilla/client type RetryOptions: $RetryOptions
   flotilla/client type Revocation: $Revocation
@@ -1428,6 +1436,7 @@ exports:
   flotilla/client type ScheduledOptions: $ScheduledOptions
   flotilla/client type ScheduledState: [ '"cancelled"', '"due"', '"pending"' ]
   flotilla/client type SecretOptions: $SecretOptions
+  flotilla/client type SetStreamOptions: $SetStreamOptions
   flotilla/client type SnapshotOptions: $SnapshotOptions
   flotilla/client type StandardSchema: $StandardSchema
   flotilla/client type StateOf: generic
@@ -1526,12 +1535,14 @@ exports:
                 '"APPEND_OVERLOAD"',
                 '"CONNECTION_LIMIT"',
                 '"CONNECTION_REFUSED"',
+                '"COPIED_DIRECTORY"',
                 '"EVENTS_ERASED"',
                 '"IDEMPOTENCY_KEY_REUSED"',
                 '"INCARNATION_MISMATCH"',
                 '"INVALID_TOKEN"',
                 '"MALFORMED_MESSAGE"',
                 '"PROTOCOL_MISMATCH"',
+                '"TOO_MANY_EVENTS"',
                 '"UNKNOWN_DEFINITION"'
               ],
             retryAfterMs?: number
@@ -1550,7 +1561,8 @@ exports:
     ():
       [
         { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } },
-        { arg0: generic, returns: { (of): $EventDefinitions, <0>: { Symbol.derivedNames: {} }, <1>: "true" } }
+        { arg0: generic, returns: { (of): $EventDefinitions, <0>: { Symbol.derivedNames: {} }, <1>: "true" } },
+        { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } }
       ]
   flotilla/client value parseHost:
     (): { arg0: string, arg1?: number, returns: string }
@@ -1924,6 +1936,7 @@ types:
     dryRun?: boolean
     filter?: $FilterTerms
     ids?: { Array<0>: string }
+    maxEvents?: number
     stream?: string
   $BackupOptions:
     client: { readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } } }
@@ -2164,6 +2177,7 @@ types:
         metrics-streams?: [ string, "true", { Array<0>: string } ],
         min-free-space?: [ string, "true", { Array<0>: string } ],
         no-console?: [ string, "true", { Array<0>: string } ],
+        no-webhooks?: [ string, "true", { Array<0>: string } ],
         peer-addr?: [ string, "true", { Array<0>: string } ],
         port?: [ string, "true", { Array<0>: string } ],
         rate-limit?: [ string, "true", { Array<0>: string } ],
@@ -2255,7 +2269,7 @@ types:
     secret: string
   $CreatedEvent:
     contentType?: string
-    data?: [ Uint8Array, "null", number, object, string, boolean ]
+    data: generic
     delayMs?: number
     deliverAt?: [ Date, number, string ]
     metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
@@ -2387,6 +2401,7 @@ types:
     - { tags: { Array<0>: string } }
   $EraseOptions:
     dryRun?: boolean
+    maxEvents?: number
     reason?: string
     signal?: AbortSignal
   $EraseRequest:
@@ -2496,8 +2511,15 @@ types:
           }
       }
     decode: { (): { arg0: $Event, returns: generic } }
-    encode: { (): { arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }, returns: { Array<0>: $EventInput } } }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic } } }
+    encode:
+      {
+        ():
+          {
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+            returns: { Array<0>: $EventInput }
+          }
+      }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic, <1>: generic } } }
     glob: { (): { arg0: generic, arg1?: {}, returns: generic } }
     globs: { Array<0>: string }
     isStrict: generic
@@ -2754,7 +2776,16 @@ types:
     restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
     scheduled: { (): { arg0?: $ScheduledOptions, returns: { AsyncGenerator<0>: $Event } } }
     scheduledState: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ '"cancelled"', '"due"', '"pending"' ] } } }
-    setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
+    setStream:
+      {
+        ():
+          [
+            { arg0: $StreamChanges, arg1: { dryRun: "true", signal?: AbortSignal }, returns: { Promise<0>: $RetentionPreview } },
+            { arg0: $StreamChanges, arg1?: { dryRun?: "false", signal?: AbortSignal }, returns: { Promise<0>: $StreamInfo } },
+            { arg0: $StreamChanges, arg1: $SetStreamOptions, returns: { Promise<0>: [ $RetentionPreview, $StreamInfo ] } },
+            { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } }
+          ]
+      }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
@@ -2861,12 +2892,14 @@ types:
         '"APPEND_OVERLOAD"',
         '"CONNECTION_LIMIT"',
         '"CONNECTION_REFUSED"',
+        '"COPIED_DIRECTORY"',
         '"EVENTS_ERASED"',
         '"IDEMPOTENCY_KEY_REUSED"',
         '"INCARNATION_MISMATCH"',
         '"INVALID_TOKEN"',
         '"MALFORMED_MESSAGE"',
         '"PROTOCOL_MISMATCH"',
+        '"TOO_MANY_EVENTS"',
         '"UNKNOWN_DEFINITION"'
       ]
     retryAfterMs: [ number, undefined ]
@@ -3594,6 +3627,7 @@ types:
         metrics-streams?: [ number, string, boolean, { Array<0>: string } ],
         min-free-space?: [ number, string, boolean, { Array<0>: string } ],
         no-console?: [ number, string, boolean, { Array<0>: string } ],
+        no-webhooks?: [ number, string, boolean, { Array<0>: string } ],
         peer-addr?: [ number, string, boolean, { Array<0>: string } ],
         port?: [ number, string, boolean, { Array<0>: string } ],
         rate-limit?: [ number, string, boolean, { Array<0>: string } ],
@@ -4155,6 +4189,12 @@ types:
     incarnation: string
     lastCounter: number
     stream: string
+  $RetentionPreview:
+    deferredEvents: number
+    deletedEvents: number
+    firstDeletedId: [ "null", string ]
+    lastDeletedId: [ "null", string ]
+    retainedEvents: number
   $Retry:
     cause: $FlotillaError
     events: number
@@ -4280,6 +4320,7 @@ types:
     warnings: { Array<0>: string }
     watchdogTimeoutMs: [ number, undefined ]
     webhookNetworks: { Array<0>: $Network }
+    webhooks: boolean
   $ServerConfig_2:
     actor: number
     advertise: $Address
@@ -4312,6 +4353,7 @@ types:
     warnings: { Array<0>: string }
     watchdogTimeoutMs?: number
     webhookNetworks?: { Array<0>: $Network }
+    webhooks?: boolean
   $ServerOption:
     argument?: string
     default?: string
@@ -4348,11 +4390,15 @@ types:
     filter: [ $Filter, undefined ]
     name: string
     stream: string
+  $SetStreamOptions:
+    dryRun?: boolean
+    signal?: AbortSignal
   $ShownIdentity:
     actor: number
     bootCounter: number
     boots: { Array<0>: string }
     clusterId?: string
+    expectedFiles?: { Array<0>: string }
     format: number
     instance: string
     migration?: [ '"finished"', '"started"' ]
@@ -4471,6 +4517,7 @@ types:
   $StreamLoss:
     isEndKnown: boolean
     isStateLost: boolean
+    lostIdempotencyKeys?: { Array<0>: { firstCounter: number, lastCounter: number } }
     missing: { Array<0>: { firstCounter: number, lastCounter: number } }
     unreadableEntries: number
   $StreamMove:
@@ -4656,7 +4703,7 @@ types:
                     (of): $Aggregate,
                     <0>: generic,
                     <1>: { (of): $TypedEvent, <0>: string, <1>: unknown },
-                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic } ]
+                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
                   }
               },
             {
@@ -4664,7 +4711,13 @@ types:
                 arg1: generic,
                 arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
                 arg3?: { (of): $AggregateOptions, <0>: generic },
-                returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }
+                returns:
+                  {
+                    (of): $Aggregate,
+                    <0>: generic,
+                    <1>: generic,
+                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
+                  }
               }
           ]
       }
@@ -4672,7 +4725,7 @@ types:
       {
         ():
           {
-            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
             arg1?: $AppendOptions,
             returns: { Promise<0>: $Receipt }
           }
@@ -4691,8 +4744,8 @@ types:
                     arg0: { "[key]": generic },
                     returns:
                       [
-                        { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
-                        { Promise<0>: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] } }
+                        { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+                        { Promise<0>: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] } }
                       ]
                   }
               },
@@ -4774,7 +4827,7 @@ types:
           }
       }
     erasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $Erasure } } }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic } } }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic, <1>: generic } } }
     exportErasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $ErasedRanges } } }
     findReceipt: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ $Receipt, undefined ] } } }
     forStream: { (): { arg0: string, returns: $TypedClient } }
@@ -4809,7 +4862,7 @@ types:
                 types?: { Array<0>: string },
                 where?: [ string, { Array<0>: string } ]
               },
-            returns: { (of): $ConsumerGroup, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic } ] }
+            returns: { (of): $ConsumerGroup, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
           }
       }
     groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
@@ -4820,12 +4873,17 @@ types:
           {
             arg0: string,
             arg1?: $CallOptions,
-            returns: { Promise<0>: { (of): $TypedProducer, <0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] } }
+            returns: { Promise<0>: { (of): $TypedProducer, <0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] } }
           }
       }
     produce:
       {
-        (): { arg0: [ generic, { (of): $CreatedEvent, <0>: generic } ], arg1?: $CallOptions, returns: { Promise<0>: $Receipt } }
+        ():
+          {
+            arg0: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ],
+            arg1?: $CallOptions,
+            returns: { Promise<0>: $Receipt }
+          }
       }
     projection:
       {
@@ -4854,7 +4912,7 @@ types:
       {
         ():
           {
-            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
             arg1?: $CallOptions,
             returns: { Promise<0>: number }
           }
@@ -4947,7 +5005,7 @@ types:
         ():
           {
             arg0: { id: string },
-            arg1: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic } ] },
+            arg1: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
             arg2?: $AppendOptions,
             returns: { Promise<0>: $Receipt }
           }
@@ -4962,7 +5020,16 @@ types:
           }
       }
     scheduledState: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ '"cancelled"', '"due"', '"pending"' ] } } }
-    setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
+    setStream:
+      {
+        ():
+          [
+            { arg0: $StreamChanges, arg1: { dryRun: "true", signal?: AbortSignal }, returns: { Promise<0>: $RetentionPreview } },
+            { arg0: $StreamChanges, arg1?: { dryRun?: "false", signal?: AbortSignal }, returns: { Promise<0>: $StreamInfo } },
+            { arg0: $StreamChanges, arg1: $SetStreamOptions, returns: { Promise<0>: [ $RetentionPreview, $StreamInfo ] } },
+            { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } }
+          ]
+      }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
@@ -5011,7 +5078,9 @@ types:
     webhooks: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
     writable: boolean
   $TypedEvent:
+    contentType?: string
     data: generic
+    dataVersion?: number
     deliverAt?: Date
     id: string
     metadata: { Map<0>: string, Map<1>: string }
