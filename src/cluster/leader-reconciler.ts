@@ -2,11 +2,11 @@ import { type GroupId, LIMITS, type NodeInstance, type Term } from '../base/inde
 import { isDrained, successorsOf } from '../machine/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Cluster } from './cluster.js';
-import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
 export interface LeaderReconcilerOptions extends ReconcilingLoopOptions {
   readonly self: NodeInstance;
-  readonly cluster: Pick<Cluster, 'state'>;
+  readonly cluster: Pick<Cluster, 'state' | 'group'>;
   /** Returns the Raft groups of this node's streams. */
   readonly groups: () => readonly StreamGroup[];
   readonly isLinked: (node: NodeInstance) => boolean;
@@ -50,14 +50,29 @@ export class LeaderReconciler extends ReconcilingLoop {
     );
     const misplaced = ours.filter(({ id }) => successorsOf(cluster.state, id, self.actor).length > 0);
     for (const group of misplaced) {
+      if (!leadsNothing && this.isMemberJoining) break;
       const successor = this.successorOf(group);
       // After becoming the leader, wait a while before transferring leadership, so that it does not bounce between
       // nodes.
       const sinceMs = this.led.get(group.id)?.sinceMs ?? nowMs;
-      if (successor !== undefined && (leadsNothing || nowMs - sinceMs >= LIMITS.leaderReturnMs))
-        await group.transferLeadership(LIMITS.transferMs, successor.actor);
+      if (successor === undefined || (!leadsNothing && nowMs - sinceMs < LIMITS.leaderReturnMs)) continue;
+      await group.transferLeadership(LIMITS.transferMs, successor.actor);
+      // This node steps down before the successor is elected. Without this wait, a slow disk would leave many streams
+      // without a leader at once.
+      if (!leadsNothing && group.leader === undefined)
+        await isTrueInTime(clock, () => group.roleChanged().then(() => true));
     }
     return misplaced.length === 0 ? 'nothing' : 'later';
+  }
+
+  /** Whether a running member has yet to be added to group 0. Elections would compete with that for the disk. */
+  private get isMemberJoining(): boolean {
+    const { cluster, isLinked } = this.options;
+    const { members } = cluster.group.members.committed;
+    return cluster.state.members.some(
+      (member) =>
+        !member.isLeaving && isLinked(member) && !members.some(({ instance }) => instance === member.instance),
+    );
   }
 
   /** Returns the preferred leader, if it can take over without stalling the stream. */

@@ -6,6 +6,7 @@ import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
 import type { ChangeLimiter } from './change-limiter.js';
 import { CLUSTER_GROUP } from './cluster.js';
+import type { Copy, CopyLimiter } from './copy-limiter.js';
 import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 /** The smallest number of voters that tolerates the loss of one voter. */
@@ -35,31 +36,6 @@ export interface MembershipReconcilerOptions {
   readonly logger: Logger;
 }
 
-/** A stream that its leader is copying to new replicas. */
-interface Copy {
-  /** The reachable members that should have a replica but are not voters yet. */
-  readonly targets: readonly ActorId[];
-  /** The targets that make no progress, for example because their disk is full. */
-  readonly stalledTargets: readonly ActorId[];
-}
-
-/**
- * Limits how many streams this node copies to new replicas at a time. Copies to a stalled member do not count, and no
- * new copies to such a member are started.
- */
-export class CopyLimiter {
-  private readonly admitted = new Set<Copy>();
-
-  admits(copy: Copy): boolean {
-    for (const each of this.admitted) if (each.targets.length === 0) this.admitted.delete(each);
-    const admitted = [...this.admitted];
-    const stalled = admitted.flatMap(({ stalledTargets }) => stalledTargets);
-    const proceeds = ({ targets }: Copy): boolean => targets.some((actor) => !stalled.includes(actor));
-    if (admitted.filter(proceeds).length < LIMITS.streamsCopied && proceeds(copy)) this.admitted.add(copy);
-    return this.admitted.has(copy);
-  }
-}
-
 /**
  * Runs on the leader of one Raft group, and makes its configuration match the cluster state. A new member is added as a
  * learner and promoted once it has caught up, and a leaving member is removed. When a stream moves, the old replica is
@@ -79,8 +55,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     for (const actor of group.members.ids.takeUnlisted()) await this.readmitLeaving(actor);
     if (this.changes.length === 0) return 'nothing';
     if (await this.tryTransferLeadership()) return 'later';
-    if (changeLimiter?.isFull) return 'later';
-    if (this.targets.length > 0 && !copyLimiter.admits(this)) return 'later';
+    if (this.targets.length > 0 && !copyLimiter.admits(this, clock.nowMs())) return 'later';
+    if (changeLimiter !== undefined && (changeLimiter.isFull || this.awaitsSuccessor)) return 'later';
     // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
     // a timeout, because group 0 may stop replicating to this node after it has responded.
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
@@ -121,6 +97,24 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (member === undefined || isRemovalComplete === undefined || (await isRemovalComplete(member))) return;
     if (isMember(group.membership, actor)) return;
     await group.members.change([{ actor, to: 'learner' }], [group.members.ids.currentOn(member)]);
+  }
+
+  /**
+   * Whether the only change is to remove a node whose successor is still joining group 0. The stream cannot add the
+   * successor before that, and its writes would only delay the join.
+   */
+  private get awaitsSuccessor(): boolean {
+    const { cluster, isLinked } = this.options;
+    const joining = cluster.state.members.filter(
+      (member) => !member.isLeaving && isLinked(member) && !this.mayJoin(member),
+    );
+    return this.changes.every(({ node }) =>
+      joining.some(({ actor, instance }) => actor === node.actor && instance !== node.instance),
+    );
+  }
+
+  get id(): GroupId {
+    return this.options.group.id;
   }
 
   get targets(): readonly ActorId[] {

@@ -29,9 +29,10 @@ import {
 import { ChangeLimiter } from './change-limiter.js';
 import { CLUSTER_GROUP, Cluster } from './cluster.js';
 import { ClusterReconciler, type MemberReport } from './cluster-reconciler.js';
+import { CopyLimiter } from './copy-limiter.js';
 import { LeaderReconciler } from './leader-reconciler.js';
 import { isListedIn, isRemovalCommitted } from './member-removal.js';
-import { CopyLimiter, MembershipReconciler } from './membership-reconciler.js';
+import { MembershipReconciler } from './membership-reconciler.js';
 import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
 import { RejoinReconciler } from './rejoin-reconciler.js';
 import { ReplicaReconciler } from './replica-reconciler.js';

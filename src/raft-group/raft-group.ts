@@ -23,6 +23,9 @@ import { Proposer } from './requests/proposer.js';
 import type { Deadline } from './time/deadlines.js';
 import type { GroupTime } from './time/group-time.js';
 
+/** A node needs leaders for group 0 and the stream `default` to become ready, so their campaigns never queue. */
+const LAST_URGENT_GROUP = 1;
+
 /** Hooks for code that runs on top of a Raft group. They are called often and within turns, so they must be fast. */
 export interface GroupListener {
   /** Called at the end of each turn, when any state may have changed. */
@@ -77,7 +80,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.compactor = new LogCompactor(parts);
     this.replicator = new Replicator(parts, this.snapshots);
     const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
-    const onDue = (): void => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick);
+    const onDue = (): void =>
+      campaigns.tick(group, group > LAST_URGENT_GROUP && core.isCampaignDue(clock.nowMs()), tick);
     this.deadline = parts.deadlines.add(onDue, { isOfGroup: true });
     this.seenRole = { role: core.role, term: core.term, leader: core.leader };
     inbox.open({

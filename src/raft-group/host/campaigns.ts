@@ -11,9 +11,9 @@ export class Campaigns {
   private readonly waiting = new Map<GroupId, () => boolean>();
   private isStarting = false;
 
-  /** Runs `tick` immediately, unless it would start a campaign, in which case it waits for a free slot. */
-  tick(group: GroupId, isCampaign: boolean, tick: () => boolean): void {
-    if (isCampaign) this.begin(group, tick);
+  /** Runs `tick` immediately, unless it would start a campaign that has to wait for a free slot. */
+  tick(group: GroupId, needsSlot: boolean, tick: () => boolean): void {
+    if (needsSlot) this.begin(group, tick);
     else tick();
   }
 
