@@ -215,7 +215,11 @@ export class Workload {
     run: (client: FlotillaClient) => Promise<Result>,
   ): Promise<Result> {
     const client = new FlotillaClient({ ...this.access, ...options });
-    return await run(client).finally(() => settled('closing a client', client.close()));
+    try {
+      return await run(client);
+    } finally {
+      await settled('closing a client', client.close());
+    }
   }
 }
 
