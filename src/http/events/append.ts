@@ -40,7 +40,10 @@ export const CONDITION = {
     subtrees: SUBTREES,
     after: { type: 'string', description: 'check only events after this one' },
   },
-  checkTogether: checkIncluded,
+  // Programs that mirror the gRPC message send both lists. A wider condition can only fail more often, and visibly.
+  checkTogether: (terms, field) => {
+    if (!('globs' in terms && 'types' in terms)) checkIncluded(terms, field);
+  },
 } as const satisfies Schema;
 
 export interface AppendQuery {
