@@ -7,7 +7,7 @@ import { type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
+import type { VersionView } from '../cluster/members.js';
 import { addedNamespaces, grownFilter, hasOnlyTemplates, selectorsOf } from '../read/stored-filter.js';
 import { isPermitted, namespacesFor, type Scope, scopeOf, uncounted } from './authorize.js';
 import { selectsWithin } from './query-scope.js';
@@ -20,7 +20,7 @@ interface StreamCaller {
 
 /** Returns the `grows` field to store with a new filter. Empty before cluster version 6. */
 export function growthOf(view: VersionView, grows = false): FilterOrigin {
-  return requireCluster(view()).has(FEATURES.filterGrowthFlag) ? { grows } : {};
+  return view().cluster?.has(FEATURES.filterGrowthFlag) ? { grows } : {};
 }
 
 /** Like `grownFilter`, but throws PERMISSION_DENIED if the caller may not add the namespaces to the consumer group. */
