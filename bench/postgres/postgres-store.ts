@@ -32,7 +32,8 @@ export async function startPostgres(bin: string, port: number): Promise<Store> {
     pools.push(pool);
     return pool;
   };
-  const closePools = () => Promise.all(pools.splice(0).map((pool) => pool.end()));
+  // `end()` resolves before the sockets have closed, so they may still report the server's shutdown.
+  const closePools = () => Promise.all(pools.splice(0).map((pool) => pool.on('error', () => undefined).end()));
   const remove = async (): Promise<void> => {
     await closePools();
     cluster.remove();
