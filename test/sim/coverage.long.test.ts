@@ -69,8 +69,8 @@ async function simulate(first: number, last: number, steps = STEPS_DEFAULT): Pro
   const outcomes: Outcome[] = [];
   const failures: string[] = [];
   for await (const line of createInterface({ input: child.stdout })) {
-    const result: Outcome & { message?: string } = JSON.parse(line);
-    if (result.message === undefined) outcomes.push(result);
+    const result: Omit<Outcome, 'stats'> & { figures: SimulationStats; message?: string } = JSON.parse(line);
+    if (result.message === undefined) outcomes.push({ stats: result.figures, ...result });
     else failures.push(result.message);
   }
   const code = await closed;
