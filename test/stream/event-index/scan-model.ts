@@ -193,7 +193,7 @@ async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
 export const loads = { answered: 0 };
 
 async function compareLoads(stream: Stream, all: Event[], draws: RandomInputs) {
-  for (let round = 0; round < 4; round++) {
+  for (let round = 0; round < 12; round++) {
     const [terms, afterCounter] = [draws.query(), draws.maybe(draws.pick(all).id.counter) ?? 0];
     const options = { through: stream.group.commitIndex, afterCounter, maxBytes: draws.maybe(draws.below(2000)) };
     const rows = await stream.load(compileQuery(terms), options);
