@@ -276,6 +276,8 @@ export class Simulation {
     const read = Promise.all(checks).finally(() => {
       reading = false;
     });
+    // A violation is rethrown below, once the current step has ended.
+    read.catch(() => undefined);
     await this.runWhile(() => reading);
     await read;
   }
