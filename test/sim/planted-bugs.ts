@@ -86,7 +86,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A follower acknowledges the end of its log, whether or not it matches the leader's. */
   'matchIndex is taken from the last index': {
-    foundWith: 17,
+    foundWith: 15,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -113,7 +113,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.1: a new leader treats the configuration that it inherited as committed. */
   'membership changes before an entry of the current term is committed': {
-    foundWith: 5,
+    foundWith: 48,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
   /** The leader leaves a joint configuration before it is committed. */
@@ -136,7 +136,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
   'a candidate with an outdated log gets the vote': {
-    foundWith: 2,
+    foundWith: 4,
     bug: {
       started(stream) {
         serverOf(stream).log.isUpToDate = () => true;
@@ -164,7 +164,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, second step: another leader may have been elected in the meantime. */
   'a leader confirms reads without a majority': {
-    foundWith: 5,
+    foundWith: 14,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -177,7 +177,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4.1: the lease is checked against the time of the last input, which is stale after a pause. */
   'a leader that wakes from a pause trusts its lease': {
-    foundWith: 5,
+    foundWith: 20,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -199,7 +199,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_SNAPSHOT_BUGS,
   /** The leader deletes events on the basis of an uncommitted record. */
   'the start of the log advances before its record is committed': {
-    foundWith: 4,
+    foundWith: 10,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -223,7 +223,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   'an outsider is accepted as a member': { foundWith: 9, bug: { acceptsOutsiders: true } },
   /** The leader expires events by its own clock without checking the other voters' clocks. */
   'a leader expires events by its own clock': {
-    foundWith: 4,
+    foundWith: 7,
     bug: {
       started(stream) {
         retainByAgeOnly(stream);
@@ -233,7 +233,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a leader timestamps events by its own clock': {
-    foundWith: 4,
+    foundWith: 37,
     bug: {
       started(stream) {
         retainByAgeOnly(stream);

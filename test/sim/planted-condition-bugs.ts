@@ -42,7 +42,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a condition ignores the tags of unapplied events': {
-    foundWith: 1,
+    foundWith: 2,
     bug: {
       concernsTags: true,
       started(stream) {
@@ -53,7 +53,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a load requires only the first tag of an item': {
-    foundWith: 1,
+    foundWith: 2,
     bug: {
       concernsTags: true,
       started(stream) {

@@ -22,7 +22,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a replay is recorded twice': {
-    foundWith: 61,
+    foundWith: 96,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -38,7 +38,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'settling a replayed event marks it as an ordinary settled event': {
-    foundWith: 61,
+    foundWith: 96,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -90,7 +90,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     }),
   },
   'an event that awaits a retry unblocks its namespace': {
-    foundWith: 6,
+    foundWith: 2,
     bug: inRunners((runner) => {
       const workingSet = runner['workingSet'];
       const redeliverAfter = workingSet.redeliverAfter.bind(workingSet);
@@ -101,7 +101,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     }),
   },
   'all leases expire with the first one': {
-    foundWith: 6,
+    foundWith: 8,
     bug: inRunners((runner) => {
       const settlements = runner['settlements'];
       const expireLeases = settlements['expireLeases'].bind(settlements);
@@ -110,7 +110,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A re-elected leader keeps its old leases, although their events have since been settled under another leader. */
   'a lease survives its leader': {
-    foundWith: 10,
+    foundWith: 9,
     bug: {
       concernsClients: true,
       started({ consumers, group }) {

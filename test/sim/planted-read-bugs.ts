@@ -4,7 +4,7 @@ import type { Planted } from './planted-bug.js';
 /** Bugs in searching the log for events that match a glob. */
 export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   'the index is used for records that it does not cover yet': {
-    foundWith: 6,
+    foundWith: 1,
     bug: {
       started({ index }) {
         const query = index.query.bind(index);
@@ -15,7 +15,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Only the reader's own progress assertion can detect this bug. */
   'a search moves backwards': {
-    foundWith: 6,
+    foundWith: 1,
     bug: {
       started(stream) {
         const start = stream.search.bind(stream);

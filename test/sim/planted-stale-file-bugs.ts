@@ -21,16 +21,16 @@ function rewritesJournalMarker(rewrite: (marker: JournalMarker, boot: number) =>
 
 export const PLANTED_STALE_FILE_BUGS: Readonly<Record<string, Planted>> = {
   "the journal's marker is not checked against its content": {
-    foundWith: 8,
+    foundWith: 44,
     steps: 4000,
     bug: rewritesJournalMarker(({ salt: _, ...marker }) => marker),
   },
   "the journal's marker is not checked against the boot": {
-    foundWith: 61,
+    foundWith: 12,
     bug: rewritesJournalMarker((marker, boot) => ({ ...marker, boot })),
   },
   'a node forgets which boot stamped its files': {
-    foundWith: 6,
+    foundWith: 31,
     bug: {
       concernsStaleFiles: true,
       async opening(options) {
