@@ -285,11 +285,16 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   // Inputs
 
-  /** Throws INVALID_ARGUMENT, without changing any state, if no correct member could have sent the message. */
+  /** Throws INVALID_ARGUMENT instead of processing a message that no correct member could have sent. */
   onMessage(from: ActorId, message: Message, records: readonly LogRecord[]): void {
     const { core, clock, inbox, ids } = this.parts;
     if (!ids.accepts(from, message)) return;
-    core.requirePlausible(from, message);
+    try {
+      core.requirePlausible(from, message);
+    } catch (error) {
+      if (message.type === 'append-result') inbox.post(() => core.probeAtLogEnd(from));
+      throw error;
+    }
     inbox.post(() => {
       if (this.stopsIfDiverged(from, message)) return;
       this.received = records;

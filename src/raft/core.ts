@@ -360,6 +360,14 @@ export class RaftCore {
     this.leading?.progress.get(to)?.restart();
   }
 
+  /**
+   * Probes a follower with the last entry, after it has acknowledged an index beyond it. If it has committed entries
+   * that a majority lost, earlier entries may all match, and it would never detect the divergence.
+   */
+  probeAtLogEnd(to: ActorId): void {
+    this.leading?.progress.get(to)?.probeFrom(this.server.log.lastIndex);
+  }
+
   /** Whether any connected follower has an entry that it does not yet know to be committed. */
   get owesCommitNotices(): boolean {
     for (const { linkOpen, matchIndex, commitIndexSent } of this.leading?.progress.values() ?? [])
