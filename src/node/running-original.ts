@@ -22,8 +22,8 @@ export async function requireNoRunningOriginal(
   // A copy of a single node contacts nobody, so it may run.
   if (cluster === undefined || cluster.clusterId !== clusterId || directory.isAlone) return;
   const { secret, ...original } = cluster.self;
-  // A migration from release 0.1.0a may find no address.
-  if (original.address === '') return;
+  // A migration from release 0.1.0a may find no address, and a resync that it began has recorded no key.
+  if (original.address === '' || secret === undefined) return;
   // A node may be unable to reach its own address, and would wait at every start. Peers with version 6 check for it.
   if (original.address === self.address && versionHas(directory.requiredVersion, FEATURES.copyDetection)) return;
   if (original.address !== self.address && environment.bindsPort)
