@@ -26,7 +26,7 @@ export class InboundPeerStream {
   readonly key: string;
   private readonly interrupted: Promise<never>;
   private interrupt: (error: unknown) => void = () => undefined;
-  private state: 'greeted' | 'proved' | 'let in' | 'over' = 'greeted';
+  private state: 'greeted' | 'proved' | 'authenticated' | 'over' = 'greeted';
 
   /** Each link of a peer has at most one stream of each `kind`. */
   constructor(handshake: CalleeHandshake, origin: string, kind: string) {
@@ -43,7 +43,7 @@ export class InboundPeerStream {
 
   /** Whether the stream is authenticated and has not ended. Its messages may be processed only then. */
   get current(): boolean {
-    return this.state === 'let in';
+    return this.state === 'authenticated';
   }
 
   /** Lifts the caller's deadline, because the remaining checks depend on this node. */
@@ -52,7 +52,7 @@ export class InboundPeerStream {
   }
 
   markAuthenticated(): void {
-    if (this.state === 'proved') this.state = 'let in';
+    if (this.state === 'proved') this.state = 'authenticated';
   }
 
   /** Waits until the stream ends or {@link end} is called. Ends it if the caller does not authenticate in time. */
