@@ -30,6 +30,8 @@ const NO_RECORD = new Uint8Array(0);
 interface Draining {
   /** Raft groups that have not flushed their journaled records yet. */
   unflushed: GroupId[];
+  /** The unflushed Raft groups whose database is being opened in the background, or has been. */
+  readonly reopened: Map<GroupId, 'opening' | 'open'>;
   /** Whether to rewind the file instead of deleting it. A journal that filled up will be needed again immediately. */
   readonly keepsFile: boolean;
 }
@@ -43,7 +45,7 @@ export interface JournalOptions extends JournalFileOptions {
    * this.
    */
   readonly sharingGroups?: number | undefined;
-  /** Called when a timer starts a drain. {@link Journal.write} must then be called, even with nothing to write. */
+  /** Called when a drain can continue. {@link Journal.write} must then be called, even with nothing to write. */
   readonly onDraining: () => void;
 }
 
@@ -103,6 +105,14 @@ export class Journal {
     return this.draining !== undefined;
   }
 
+  /** Whether a drain is in progress, and is not just waiting for databases to open. */
+  get canContinueDrain(): boolean {
+    if (this.draining === undefined) return false;
+    const { unflushed, reopened } = this.draining;
+    const next = unflushed.slice(0, LIMITS.groupsFlushedAtOnce);
+    return next.length === 0 || next.some((group) => reopened.get(group) !== 'opening');
+  }
+
   /** Whether enough Raft groups are writing that all of them should use the journal. */
   get areManyBusy(): boolean {
     return this.journaledGroups.size >= MANY_GROUPS;
@@ -113,11 +123,14 @@ export class Journal {
     this.timer?.cancel();
     this.timer = undefined;
     if (this.isInUse)
-      this.draining = { unflushed: this.draining?.unflushed ?? [...this.journaledGroups.keys()], keepsFile };
+      this.draining = { unflushed: [...this.journaledGroups.keys()], reopened: new Map(), ...this.draining, keepsFile };
   }
 
-  /** Resolves when all writes are durable. Calls must not overlap. */
-  async write(writes: readonly StoreWrite[]): Promise<void> {
+  /**
+   * Resolves when all writes are durable. Calls must not overlap. With `isBarrier`, a drain advances even if it has to
+   * wait for closed databases.
+   */
+  async write(writes: readonly StoreWrite[], isBarrier: boolean): Promise<void> {
     if (this.isInUse) {
       if (!this.options.isDiskOk()) this.drain();
       else if (!this.isDraining && this.isFull) this.drain({ keepsFile: this.file?.isOld === false });
@@ -126,7 +139,7 @@ export class Journal {
     const shared = this.selectJournaled(writes);
     const own = writes.filter((each) => !shared.has(each)).map(({ store, write }) => store.write(write));
     if (shared.size > 0) own.push(this.append([...shared]));
-    if (this.draining !== undefined) own.push(...this.flushSome(this.draining, writes));
+    if (this.draining !== undefined) own.push(...this.flushSome(this.draining, writes, isBarrier));
     await Promise.all(own);
   }
 
@@ -162,7 +175,7 @@ export class Journal {
   }
 
   /** Selects the writes to journal. A large write justifies its own fsync, and journaling would write it twice. */
-  private selectJournaled(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
+  selectJournaled(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
     const { areManyBusy } = this;
     const { sharingGroups = SHARING_GROUPS } = this.options;
     const areEnough = areManyBusy || writes.length >= sharingGroups;
@@ -197,12 +210,27 @@ export class Journal {
    * Flushes a few Raft groups with each write, so that no write waits for all of them. A Raft group that is part of the
    * write flushes anyway.
    */
-  private flushSome(draining: Draining, writes: readonly StoreWrite[]): Promise<void>[] {
+  private flushSome(draining: Draining, writes: readonly StoreWrite[], isBarrier: boolean): Promise<void>[] {
     const written = new Set(writes.map(({ group }) => group));
     const others = draining.unflushed.filter((group) => !written.has(group));
-    const flushed = others.splice(0, LIMITS.groupsFlushedAtOnce);
-    draining.unflushed = others;
+    const flushed = others
+      .slice(0, LIMITS.groupsFlushedAtOnce)
+      .filter((group) => isBarrier || this.prepareFlush(draining, group));
+    draining.unflushed = others.filter((group) => !flushed.includes(group));
     return flushed.flatMap((group) => this.journaledGroups.get(group)?.flush() ?? []);
+  }
+
+  /** Opens a Raft group's database in the background if its flush needs that. Returns whether the flush can start. */
+  private prepareFlush({ reopened }: Draining, group: GroupId): boolean {
+    if (reopened.has(group)) return reopened.get(group) === 'open';
+    const store = this.journaledGroups.get(group);
+    if (store === undefined || !store.isDatabaseClosed || store.isFlushed) return true;
+    reopened.set(group, 'opening');
+    void store.reopen().then(() => {
+      reopened.set(group, 'open');
+      this.options.onDraining();
+    });
+    return false;
   }
 
   /** Flushes these Raft groups and invalidates their journal entries. Must not run concurrently with a write. */

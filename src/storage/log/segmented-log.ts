@@ -111,6 +111,11 @@ export class SegmentedLog {
     await this.writeTo(this.segments.newest, this.tail, records);
   }
 
+  /** @internal The database that the next append writes to. */
+  get database(): Segment['database'] {
+    return this.segments.newest.database;
+  }
+
   /** See `Segment.hold`. */
   hold(records: readonly LogRecord[]): void {
     this.segments.newest.hold(records);

@@ -3,6 +3,7 @@ import type { PersistRequest } from '../../raft-group/index.js';
 import type { WriteBuffers } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
 import { Journal, type JournalOptions, type StoreWrite } from './journal.js';
+import { ReopeningQueue } from './reopening-queue.js';
 import { bytesOf, mergeByGroup, type PendingWrite, WriteQueue } from './write-queue.js';
 
 export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
@@ -18,6 +19,8 @@ export class Writer {
   bytesWritten = 0;
   private readonly options: WriterOptions;
   private readonly queue = new WriteQueue();
+  private readonly reopening = new ReopeningQueue(() => this.begin());
+  private isFinishing = false;
   private writing: Promise<void> | undefined;
   /** Raft groups to remove once the current write has finished. */
   private readonly leaving = new Map<GroupId, () => void>();
@@ -30,12 +33,13 @@ export class Writer {
 
   /** Whether no write is running or queued. */
   get isIdle(): boolean {
-    return this.writing === undefined && this.queue.length === 0;
+    return this.writing === undefined && this.queue.length + this.reopening.length === 0;
   }
 
   persist(requests: readonly PersistRequest[]): Promise<void> {
     return new Promise((resolve, reject) => {
-      const isTaken = this.queue.push({ requests, bytes: bytesOf(requests), resolve, reject });
+      const hasRoom = this.queue.length + this.reopening.length < LIMITS.pendingPersists;
+      const isTaken = hasRoom && this.queue.push({ requests, bytes: bytesOf(requests), resolve, reject });
       assert(isTaken, `more than ${LIMITS.pendingPersists} disk writes are pending`);
       this.begin();
     });
@@ -51,6 +55,8 @@ export class Writer {
 
   /** Resolves when all requested writes have reached their segments or failed. */
   async finish(): Promise<void> {
+    this.isFinishing = true;
+    this.begin();
     await this.writing;
     this.journal.drain();
     this.begin();
@@ -74,11 +80,14 @@ export class Writer {
   /** Rejects the queued calls and prevents further writes. */
   stop(failure: FlotillaError): void {
     this.failure = failure;
-    for (const call of this.queue.drain()) call.reject(failure);
+    for (const call of [...this.reopening.take('all'), ...this.queue.drain()]) call.reject(failure);
   }
 
   private get hasWork(): boolean {
-    return this.queue.length > 0 || this.leaving.size > 0 || (this.journal.isDraining && this.failure === undefined);
+    const { journal, reopening } = this;
+    if (this.queue.length > 0 || this.leaving.size > 0 || reopening.hasOpened) return true;
+    if (this.failure !== undefined) return false;
+    return this.isFinishing ? reopening.length > 0 || journal.isDraining : journal.canContinueDrain;
   }
 
   private begin(): void {
@@ -90,11 +99,14 @@ export class Writer {
     while (this.hasWork) {
       // Wait, so that other Raft groups that append in this event loop iteration share the fsync.
       if (this.journal.areManyBusy) await new Promise<void>((resolve) => this.options.clock.soon(resolve));
-      const calls = this.queue.takeGroup();
+      const queued = this.queue.takeGroup();
       const leaving = [...this.leaving];
       this.leaving.clear();
+      // These must follow all earlier writes, so they wait for closed databases.
+      const isBarrier = this.isFinishing || leaving.length > 0 || queued.some(({ requests }) => requests.length !== 1);
+      const calls = isBarrier ? [...this.reopening.take('all'), ...queued] : this.writable(queued);
       try {
-        await this.write(calls);
+        await this.write(calls, isBarrier);
         if (leaving.length > 0 && this.failure === undefined)
           await this.journal.forget(leaving.map(([group]) => group));
       } catch (error) {
@@ -110,6 +122,23 @@ export class Writer {
     this.writing = undefined;
   }
 
+  /** Sets aside the calls that need a closed database, and adds the earlier ones whose database has opened. */
+  private writable(queued: PendingWrite[]): PendingWrite[] {
+    const { reopening, options } = this;
+    const isClosed = ({ group }: PersistRequest): boolean => options.stores.get(group)?.isDatabaseClosed === true;
+    if (queued.some(({ requests }) => requests.some(isClosed))) {
+      const writes = [...mergeByGroup(queued)].flatMap(([group, write]) => {
+        const store = options.stores.get(group);
+        return store === undefined || reopening.has(group) ? [] : [{ group, store, write }];
+      });
+      const journaled = this.journal.selectJournaled(writes);
+      for (const { group, store, write } of writes.filter((each) => !journaled.has(each)))
+        if (store.isDatabaseClosed && write.records.length > 0) reopening.open(group, store);
+    } else if (reopening.length === 0) return queued;
+    const rest = queued.filter((call) => !reopening.hold(call));
+    return [...reopening.take('opened'), ...rest];
+  }
+
   private settle(call: PendingWrite): void {
     let corruption: FlotillaError | undefined;
     for (const { group } of call.requests) corruption ??= this.options.stores.get(group)?.corruption;
@@ -117,7 +146,7 @@ export class Writer {
     else call.reject(corruption);
   }
 
-  private async write(calls: readonly PendingWrite[]): Promise<void> {
+  private async write(calls: readonly PendingWrite[], isBarrier: boolean): Promise<void> {
     if (this.failure !== undefined) return;
     const writes: StoreWrite[] = [];
     for (const [group, write] of mergeByGroup(calls)) {
@@ -125,7 +154,7 @@ export class Writer {
       if (store === undefined) throw notStored(group);
       writes.push({ group, store, write });
     }
-    await this.journal.write(writes);
+    await this.journal.write(writes, isBarrier);
     for (const { bytes } of calls) this.bytesWritten += bytes;
     // A marker's background fsync may have failed during this write.
     if (this.failure !== undefined) return;

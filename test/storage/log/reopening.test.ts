@@ -92,3 +92,65 @@ test('with a limit of one open database, no acknowledged record is lost in a pow
     }
   }
 });
+
+/** Starts a node with five Raft groups and three open databases. `block()` stalls the opening of others. */
+async function crowdedNode() {
+  const node = new SimulatedNode(seededRandom(1));
+  node.databases = 3;
+  await node.until(node.start());
+  const chains = new Map([1, 2, 3, 4, 5].map((group) => [group, new RecordChain()]));
+  const write = (group) => node.write(group, [chains.get(group).add({ term: 1 })]);
+  for (const group of chains.keys()) await node.until(node.create(groupId(group)).then(() => write(group)));
+  const block = () => {
+    const open = node.disk.openDatabase.bind(node.disk);
+    let release: () => void;
+    const released = new Promise((resolve) => {
+      release = resolve;
+    });
+    node.disk.openDatabase = (...args) => released.then(() => open(...args));
+    return release;
+  };
+  const assertStored = async () => {
+    node.crash(true);
+    await node.until(node.start());
+    for (const [group, chain] of chains)
+      assert.deepEqual(checksums(await node.until(node.readAll(group))), checksums(chain.records));
+  };
+  return { node, write, block, assertStored };
+}
+
+test('a Raft group writes while the database of another is being reopened', async () => {
+  const { node, write, block, assertStored } = await crowdedNode();
+  const release = block();
+  const waiting = [write(1), write(1)];
+  await node.until(write(5));
+  waiting.push(write(1));
+  await node.until(write(5));
+  release();
+  await node.until(Promise.all(waiting));
+  await assertStored();
+});
+
+test('a Raft group writes while a drain of the journal reopens a database', async () => {
+  const { node, write, block, assertStored } = await crowdedNode();
+  const release = block();
+  await node.until(Promise.all([5, 1, 4, 5].map(write)));
+  for (let round = 0; round < 3; round++) {
+    await node.pass(0.6 * LIMITS.journalAgeMs);
+    await node.until(write(5));
+  }
+  release();
+  await node.pass(LIMITS.journalAgeMs);
+  const names = await node.until(node.disk.list('/groups'));
+  assert.deepEqual(
+    names.filter((name) => name.includes('journal')),
+    [],
+  );
+  await assertStored();
+});
+
+test('closing the storage finishes the writes that wait for their database', async () => {
+  const { node, write, assertStored } = await crowdedNode();
+  await node.until(Promise.all([write(1), write(2), node.storage.close()]));
+  await assertStored();
+});
