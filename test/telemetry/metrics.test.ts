@@ -216,3 +216,14 @@ describe('event-loop delay', () => {
     }
   });
 });
+
+it('every scrape includes each earlier update exactly once', () =>
+  withMetrics(async (metrics) => {
+    for (const total of [300, 600]) {
+      for (let count = 0; count < 300; count++) metrics.persistSeconds.observe(1);
+      metrics.eventsIn.inc(299);
+      metrics.eventsIn.inc();
+      assert.ok((await text(metrics)).includes(`\nflotilla_persist_duration_seconds_sum ${total}\n`));
+      assert.equal((await metrics.eventsIn.get()).values[0]?.value, total);
+    }
+  }));
