@@ -46,6 +46,7 @@ export interface NodeBackend {
   seekStream(name: string): Promise<Stream>;
   addressOf(actor: number | undefined): string | undefined;
   view(): ClusterView;
+  versionView(): Pick<ClusterView, 'cluster'>;
   readonly accounts: KnownAccounts;
   readiness(): Readiness;
   /** Throws NOT_READY while the node is starting. */
@@ -114,7 +115,7 @@ export class ApiServers {
       origins: config.corsOrigins,
       logger: logging.logger('http'),
     });
-    addClientServices(this.server, this.service, () => node.view().cluster?.state.isMigrated === true);
+    addClientServices(this.server, this.service, () => node.versionView().cluster?.state.isMigrated === true);
     addPeerService(this.server, node, this.service);
   }
 
@@ -192,6 +193,7 @@ function serviceOf(
       memberAddresses: () => node.view().members.map(({ address }) => address),
     },
     view: () => node.view(),
+    versionView: () => node.versionView(),
     limits: { eventDataBytes: config.eventDataBytes },
     metrics,
     space,

@@ -350,6 +350,12 @@ export class FlotillaNode implements NodeBackend {
     };
   }
 
+  /** The part of {@link view} that requests need. Its cost does not depend on the number of streams. */
+  versionView(): Pick<ClusterView, 'cluster'> {
+    this.requireMembership();
+    return { cluster: this.member?.replication.cluster };
+  }
+
   private get members(): readonly Member[] {
     return this.member?.members ?? [];
   }

@@ -11,6 +11,7 @@ import { CatalogueBackup } from './backup/catalogue-backup.js';
 import { RestoreUseCases } from './backup/restore.js';
 import { ActivityUseCases, type DiskSpace } from './cluster/activity.js';
 import { ClusterUseCases, type ClusterView, type FetchNodeStatus } from './cluster/cluster.js';
+import type { VersionView } from './cluster/members.js';
 import { StatusUseCases } from './cluster/status-events.js';
 import { AggregateUseCases } from './derived/aggregates.js';
 import { ProjectionUseCases } from './derived/projections.js';
@@ -40,6 +41,8 @@ export interface ServiceOptions {
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
   /** Returns the current state on each call. */
   readonly view: () => ClusterView;
+  /** @internal A cheaper `view`, for code that runs on every request. */
+  readonly versionView?: VersionView;
   readonly fetchNodeStatus: FetchNodeStatus;
   readonly reports: NodeReports;
   readonly readResources: ReadResources;
@@ -89,20 +92,21 @@ export class Service {
 
   constructor(options: ServiceOptions) {
     const { streams, limits, metrics, storage, view, fetchNodeStatus, readResources, observer } = options;
+    const { versionView = view } = options;
     this.admission = new AppendAdmission({
       limits,
       metrics,
-      activeVersion: () => view().cluster?.activeVersion ?? 0,
+      activeVersion: () => versionView().cluster?.activeVersion ?? 0,
     });
     this.intake = this.admission;
-    const dispatcher = new Dispatcher(options.relay, streams, view);
+    const dispatcher = new Dispatcher(options.relay, streams, versionView);
     this.relayedCalls = dispatcher.relayed;
     this.events = new EventUseCases({
       streams,
       metrics,
       readResources,
       dispatcher,
-      view,
+      view: versionView,
       admission: this.admission,
       ...observer,
     });
@@ -123,7 +127,7 @@ export class Service {
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
     this.schedule = new ScheduleUseCases(dispatcher, readResources, tokens.keys?.cursors);
-    this.projections = new ProjectionUseCases(dispatcher, { view, isSecured, storeRun: options.storeRun });
+    this.projections = new ProjectionUseCases(dispatcher, { view: versionView, isSecured, storeRun: options.storeRun });
     this.webhooks = new WebhookUseCases(dispatcher, isSecured);
     const revocations = new Revocations(view, this.webhooks);
     this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });

@@ -118,7 +118,7 @@ export class Dispatcher {
     });
     return async (caller, request, signal) => {
       const context = this.authorize(operation, caller, request, signal);
-      if (requirementOf(operation, request) !== undefined) await requireVersion(operation, request, this.view);
+      if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
       const here = async (): Promise<unknown> => await run(context, request);
       const remote = (to: ActorId): Promise<unknown> => this.forward(to, operation, context, request);
       const response = await (needsReplica ? this.locator.run(caller, here, remote) : here());
@@ -136,17 +136,18 @@ export class Dispatcher {
     variantOf: (request: Request) => Operation = () => operation,
   ): StreamingCall<Request, Part> {
     const name = operation.relayName;
-    const authorize = (...[caller, request, sink, signal]: Parameters<StreamingCall<Request, Part>>) => ({
-      sink,
-      ...this.authorize(variantOf(request), caller, request, signal),
-    });
+    const authorize = (caller: Caller, request: Request, sink: Sink<Part>, signal: AbortSignal) => {
+      const variant = variantOf(request);
+      const scope = authorizeCall(caller, variant, request);
+      return { operation: variant, caller, scope, signal, view: this.view, sink };
+    };
     this.relayed.register(name, async (caller, relay) => {
       const request = relay.call.request as Request;
       await handler(authorize(caller, request, relay, relay.signal), request);
     });
     return async (caller, request, sink, signal) => {
       const context = authorize(caller, request, sink, signal);
-      if (requirementOf(operation, request) !== undefined) await requireVersion(operation, request, this.view);
+      if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
       const forward = async (to: ActorId): Promise<void> => {
         const relay = this.relayed.open(to, caller, { name, request }, { isLasting: true, probesOften: true, signal });
         try {
@@ -159,7 +160,12 @@ export class Dispatcher {
     };
   }
 
-  private authorize<Signal>(operation: Operation, caller: Caller, request: object, signal: Signal) {
+  private lacksVersion(operation: Operation, request: unknown): boolean {
+    const needed = requirementOf(operation, request);
+    return needed !== undefined && this.view().cluster?.has(needed) !== true;
+  }
+
+  private authorize(operation: Operation, caller: Caller, request: object, signal?: AbortSignal): CallContext {
     return { operation, caller, scope: authorizeCall(caller, operation, request), signal, view: this.view };
   }
 
