@@ -63,6 +63,11 @@ export class ByteSink {
     return this.end;
   }
 
+  /** @internal */
+  get capacityBytes(): number {
+    return this.buffer.length;
+  }
+
   clear(): void {
     this.end = 0;
   }

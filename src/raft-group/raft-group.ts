@@ -9,7 +9,7 @@ import {
 } from '../base/index.js';
 import type { Command, Proposed, StateMachine } from '../machine/index.js';
 import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
-import type { Checkpoint, LogRecord, LogTail, Membership } from '../wire/index.js';
+import { type Checkpoint, type LogRecord, type LogTail, type Membership, plainSizeOf } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { LogCompactor } from './log/log-compactor.js';
@@ -238,6 +238,21 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     if (redaction instanceof Promise) return redaction.then(() => this.read(from, to, maxBytes));
     const records = this.readUnredacted(from, to, maxBytes);
     return records instanceof Promise ? records.then((read) => redaction.apply(read)) : redaction.apply(records);
+  }
+
+  /**
+   * Returns a range of committed records if all are cached, hold no hidden event, and fit into `maxBytes` after
+   * decompression.
+   * @internal
+   */
+  readCached(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined {
+    const { log, core } = this.parts;
+    const redaction = this.redaction();
+    if (this.stopped || from <= log.begin.index || redaction instanceof Promise) return undefined;
+    if (redaction !== undefined && from <= redaction.through) return undefined;
+    const records = to > core.commitIndex ? undefined : log.hot(from, to, maxBytes);
+    if (records?.length !== to - from + 1) return undefined;
+    return records.reduce((sum, record) => sum + plainSizeOf(record), 0) > maxBytes ? undefined : records;
   }
 
   /** Like {@link read}, but the records may still hold erased events. */

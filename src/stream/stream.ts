@@ -392,7 +392,8 @@ export class Stream {
     const { state } = this.group;
     if (state.appliedIndex < through) await state.reached(through);
     const { index, firstCounter } = this.first;
-    const terms = { from: index + 1, to: through, afterCounter: Math.max(afterCounter, firstCounter - 1), maxBytes };
+    const after = Math.max(afterCounter, firstCounter - 1);
+    const terms = { from: index + 1, to: through, firstCounter, afterCounter: after, maxBytes };
     const rows = await this.index.query(through, (view) => loadRows(view, query, terms));
     // The index drops removed records silently, so discard the result if retention advanced during the load.
     return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);

@@ -122,6 +122,17 @@ export function mergeEntries(bytes: Uint8Array, older: Uint32Array, newer: Uint3
   return merged;
 }
 
+/** Inserts an entry into a sorted list, after the entries with the same key. */
+export function insertEntry(bytes: Uint8Array, entries: number[], entry: number): void {
+  let low = 0;
+  for (let high = entries.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isLess(bytes, entry, entries[middle] ?? 0, 0)) high = middle;
+    else low = middle + 1;
+  }
+  entries.splice(low, 0, entry);
+}
+
 /** Compares the keys of two entries that agree in their first `depth` bytes. */
 function isLess(bytes: Uint8Array, left: number, right: number, depth: number): boolean {
   const leftLength = keyEnd(bytes, left) - left;

@@ -1,5 +1,5 @@
 import { runSliced } from '../../async/index.js';
-import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { FlotillaError, finish, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { Clock, CurrentRedaction, GroupLog, Timer } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
@@ -18,6 +18,8 @@ export interface IndexedLog extends CommittedLog {
   readonly storedBytes: number;
   /** The erased events that the index may still hold. */
   readonly redaction: () => CurrentRedaction;
+  /** @internal See `RaftGroup.readCached`. */
+  readCached(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined;
   readonly state: {
     readonly appliedIndex: LogIndex;
     readonly appliedBytes: number;
@@ -157,6 +159,7 @@ export class EventIndex implements BudgetUser {
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
       this.usedMs = this.options.clock.nowMs();
+      if (this.tree !== undefined && this.tree.tail.index < target) this.catchUp(this.tree);
       while ((this.tree?.tail.index ?? -1) < target && !this.isFarBehind && this.canUpdate) await this.update();
       const { tree } = this;
       if (tree === undefined) return undefined;
@@ -351,22 +354,44 @@ export class EventIndex implements BudgetUser {
 
   /** Starts a task, or joins the one that is running. Never rejects. */
   private start(task: Task, run: () => Promise<void>): Promise<void> {
-    const finish = (): void => {
+    const end = (): void => {
       this.tasks.delete(task);
       this.merging.delete(task);
       if (this.isStopped) return;
       if (task === 'flush' || task === 'purge') this.due.compact = true;
-      this.options.budget.use(this, this.tree?.tableBytes ?? 0);
-      this.options.budget.relieve();
-      this.startDueTasks();
+      this.onChanged();
     };
     const running =
       this.tasks.get(task) ??
       run()
         .catch((error: unknown) => this.fail(error))
-        .then(finish);
+        .then(end);
     this.tasks.set(task, running);
     return running;
+  }
+
+  private onChanged(): void {
+    this.options.budget.use(this, this.tree?.tableBytes ?? 0);
+    this.options.budget.relieve();
+    this.startDueTasks();
+  }
+
+  /**
+   * Adds the missing records at once if they are few, small and cached, as they are for a load between two commands. A
+   * task would cost more than the indexing.
+   */
+  private catchUp(tree: IndexTree): void {
+    if (this.tasks.has('update') || !this.canUpdate) return;
+    const { log } = this;
+    const records = log.readCached(logIndex(tree.tail.index + 1), log.state.appliedIndex, CATCH_UP_BYTES);
+    if (records === undefined) return;
+    try {
+      finish(this.adding(tree, records));
+      if (!this.isBehind) this.debtBytes = 0;
+    } catch (error) {
+      this.fail(error);
+    }
+    this.onChanged();
   }
 
   /** Opens the index, or adds the next records to it. */
@@ -527,6 +552,7 @@ function purgeDelayed(reason: string): FlotillaError {
   return new FlotillaError('NOT_READY', `cannot purge the index yet: ${reason}`);
 }
 
+const CATCH_UP_BYTES = 8 * 1024;
 const QUIET_TICKS = 2;
 const THROTTLE_STEP_MS = 5;
 const PROGRESS_MS = 10_000;

@@ -13,6 +13,8 @@ const ITEMS_MAX = 16;
 const IDS_MAX = 64;
 
 export interface LoadTerms extends Span {
+  /** The first retained event. */
+  readonly firstCounter: number;
   readonly afterCounter: number;
   readonly maxBytes: number;
 }
@@ -27,14 +29,15 @@ export async function loadRows(view: IndexView, query: Query, terms: LoadTerms):
   const plan = planOf(query);
   if (to > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
-  // Search backwards, because such a search can stop at `afterCounter` without knowing which record holds it.
-  const search = { plan, backwards: true, afterCounter, slices: UNSLICED };
-  const window = await view.postings(search, { from, to }, limits);
-  if (window?.span.from !== from) return undefined;
+  // A backward search costs more, but it can stop at `afterCounter` without knowing which record holds it.
+  const backwards = afterCounter >= terms.firstCounter;
+  const window = await view.postings({ plan, backwards, afterCounter, slices: UNSLICED }, { from, to }, limits);
+  if (window?.span.from !== from || window.span.to !== to) return undefined;
   const rows: EventRow[] = [];
   const matches = rowTestOf(query);
-  let [bytes, ids] = [0, 0];
-  for (const posting of window.postings.reverse()) {
+  let bytes = 0;
+  let ids = 0;
+  for (const posting of backwards ? window.postings.reverse() : window.postings) {
     if (posting.form === FORMS.ids) ids += posting.count;
     if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
     const copies = view.copiesOf(posting);

@@ -1,6 +1,6 @@
 import { assert, ByteSink, ByteSource, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
-import { compareKeyAt, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
+import { compareKeyAt, insertEntry, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
 import { addIdempotencyKeys } from './idempotency-keys.js';
 import { UNLISTED_TAGS } from './keys.js';
 import {
@@ -23,6 +23,7 @@ import { addSnapshotKey } from './snapshot-keys.js';
 const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 32;
+const RECENT_ENTRIES = 256;
 const POSTINGS_AT_ONCE = 1024;
 const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
@@ -44,7 +45,10 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
   private readonly groups: Uint32Array[] = [];
-  private sortedCount = 0;
+  private groupedCount = 0;
+  /** The next entries after the groups, in the same order. A query that follows a small append inserts them here. */
+  private readonly recent: number[] = [];
+  private lists: readonly ArrayLike<number>[] = [this.recent];
   /** The entries and the postings as of the last sort. */
   private bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
@@ -109,7 +113,8 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   seek(key: string): string | undefined {
     let least: string | undefined;
     for (const group of this.sorted) {
-      const entry = group[this.lowerBound(group, key, 0)];
+      const at = this.lowerBound(group, key, 0);
+      const entry = at < group.length ? group[at] : undefined;
       if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
         least = keyAt(this.bytes, entry);
     }
@@ -142,7 +147,7 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   }
 
   /** The position of the first entry at or after a key and log index. */
-  private lowerBound(group: Uint32Array, key: string, index: number): number {
+  private lowerBound(group: ArrayLike<number>, key: string, index: number): number {
     const startOf = (row: number): number => group[row] ?? 0;
     return lowerBound({ bytes: this.bytes, rows: group.length, startOf, logIndexOf: this.logIndexOf }, key, index);
   }
@@ -150,23 +155,39 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   private readonly logIndexOf = (entry: number): number =>
     new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
 
-  private get sorted(): readonly Uint32Array[] {
-    return this.sortedCount === this.offsets.length ? this.groups : this.sort(GROUP_RATIO);
+  /** All entries in consecutive sorted lists, oldest first. */
+  private get sorted(): readonly ArrayLike<number>[] {
+    const { offsets, recent, groupedCount } = this;
+    if (groupedCount + recent.length === offsets.length) return this.lists;
+    if (offsets.length - groupedCount > RECENT_ENTRIES) this.sort(GROUP_RATIO);
+    else {
+      this.refreshViews();
+      for (const entry of offsets.slice(groupedCount + recent.length)) insertEntry(this.bytes, recent, entry);
+    }
+    return this.lists;
   }
 
-  /** Sorts the new entries, and merges them with the groups that are less than `ratio` times as long. */
+  /** Sorts the entries that are in no group, and merges them with the groups less than `ratio` times as long. */
   private sort(ratio: number): readonly Uint32Array[] {
-    const { groups, offsets, entries, postings } = this;
-    let group: Uint32Array = new Uint32Array(offsets.slice(this.sortedCount));
-    this.bytes = Buffer.from(entries.bytes.buffer, 0, entries.byteLength);
-    this.postingBytes = Buffer.from(postings.bytes.buffer, 0, postings.byteLength);
+    const { groups, offsets, recent } = this;
+    let group: Uint32Array = new Uint32Array(offsets.slice(this.groupedCount + recent.length));
+    this.refreshViews();
     sortEntries(this.bytes, group);
+    if (recent.length > 0) group = mergeEntries(this.bytes, new Uint32Array(recent.splice(0)), group);
     for (let older = groups.at(-1); older && older.length < ratio * (group.length + 1); older = groups.at(-1)) {
       group = mergeEntries(this.bytes, older, group);
       groups.pop();
     }
     groups.push(group);
-    this.sortedCount = offsets.length;
+    this.groupedCount = offsets.length;
+    this.lists = [...groups, recent];
     return groups;
+  }
+
+  /** A sink moves to a larger buffer when it is full. */
+  private refreshViews(): void {
+    const { entries, postings } = this;
+    if (entries.capacityBytes !== this.bytes.length) this.bytes = Buffer.from(entries.bytes.buffer);
+    if (postings.capacityBytes !== this.postingBytes.length) this.postingBytes = Buffer.from(postings.bytes.buffer);
   }
 }

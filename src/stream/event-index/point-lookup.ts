@@ -1,4 +1,5 @@
 import { andThen } from '../../async/index.js';
+import type { ActorId, Counter } from '../../base/index.js';
 import { type EventRow, splitRows } from '../../wire/index.js';
 import { IndexFault } from './folder.js';
 import { namespaceKeyIn } from './id-pages.js';
@@ -45,7 +46,10 @@ export function copiesOf(tree: Parts, posting: Posting): EventRow[] | Promise<Ev
 }
 
 export function rowsIn(posting: Posting): EventRow[] {
-  return splitRows(posting, isNamespaceKey(posting.key) ? textOf(posting.key) : '');
+  const { key, count, first, firstActor, bytes, start, end } = posting;
+  if (!isNamespaceKey(key)) return splitRows(posting, '');
+  if (count > 1) return splitRows(posting, textOf(key));
+  return [{ counter: first as Counter, actor: firstActor as ActorId, namespace: textOf(key), bytes, start, end }];
 }
 
 async function copiesById(tree: Parts, posting: Posting): Promise<EventRow[]> {

@@ -143,6 +143,8 @@ export class PostingWindow {
     const step = this.query.backwards ? -1 : 1;
     if (postings.some(({ index }, at) => at > 0 && step * (index - (postings[at - 1]?.index ?? 0)) < 0))
       postings.sort((left, right) => step * (left.index - right.index));
+    const isCovered = this.covers(postings[postings.length - 1]?.index ?? 0);
+    if (isCovered && postings.length <= limits.postings && this.bytes < limits.bytes) return;
     let fitting = 0;
     for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
       bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);

@@ -103,13 +103,20 @@ export function rowsOf(events: readonly Event[]): EventRows {
 
 /** Concatenates rows. `namespace` is the one that the reader assumes at the start, if any. */
 export function joinRows(rows: readonly EventRow[], namespace?: string): EventRows {
-  const sink = rows.reduce((sum, { start, end }) => sum + end - start, 0) > REUSED_BYTES ? new ByteSink() : joined;
+  let size = 0;
+  for (const { start, end } of rows) size += end - start;
+  const sink = size > REUSED_BYTES ? new ByteSink() : joined;
   sink.clear();
   let current = namespace;
+  let block: Buffer | undefined;
+  let view: Uint8Array = sink.bytes;
   for (const row of rows) {
     if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
     current = row.namespace;
-    sink.append(row.bytes, row.start, row.end);
+    // Most rows share a block, and taking parts of a plain view is several times faster than of a Buffer.
+    if (row.bytes !== block) view = new Uint8Array(row.bytes.buffer, row.bytes.byteOffset, row.bytes.byteLength);
+    block = row.bytes;
+    sink.append(view, row.start, row.end);
   }
   const last = rows.at(-1);
   return {

@@ -44,9 +44,10 @@ export function filterOfKey(key: string): Filter {
 }
 
 function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
-  checkCount(terms);
+  const texts = textsOf(terms);
+  checkCount(texts);
   const { namespaces, items } = compileQuery(terms);
-  checkBytes(terms);
+  checkBytes(texts);
   const { where = [] } = terms;
   const conditions = where.map((term, at) => compileCondition(parse(term, `where[${at}]`)));
   if (items === undefined && conditions.length === 0) return { namespaces };
@@ -61,14 +62,13 @@ function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
   };
 }
 
-function checkCount(terms: FilterTerms): void {
-  const { length } = textsOf(terms);
+function checkCount({ length }: readonly string[]): void {
   if (length <= LIMITS.filterTerms) return;
   throw invalidArgument(`filter: ${length} terms exceed the limit of ${LIMITS.filterTerms}`);
 }
 
-function checkBytes(terms: FilterTerms): void {
-  const bytes = textsOf(terms).reduce((sum, text) => sum + Buffer.byteLength(text), 0);
+function checkBytes(texts: readonly string[]): void {
+  const bytes = texts.reduce((sum, text) => sum + Buffer.byteLength(text), 0);
   if (bytes <= LIMITS.filterBytes) return;
   throw invalidArgument(`filter: ${bytes} bytes exceed the limit of ${LIMITS.filterBytes}`);
 }
