@@ -111,10 +111,14 @@ function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literal
 
 /** Returns the intersection of two filters. */
 export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): NamespaceFilter {
+  const prefixes: string[] = [];
+  for (const one of filter.prefixes)
+    for (const other of to.prefixes) {
+      if (one.startsWith(other)) prefixes.push(one);
+      else if (other.startsWith(one)) prefixes.push(other);
+    }
   return {
-    prefixes: filter.prefixes.flatMap((one) =>
-      to.prefixes.flatMap((other) => (one.startsWith(other) ? [one] : other.startsWith(one) ? [other] : [])),
-    ),
+    prefixes,
     names: (filter.names ?? to.names)?.filter((name) => filter.matches(name) && to.matches(name)),
     matches: (namespace) => filter.matches(namespace) && to.matches(namespace),
   };

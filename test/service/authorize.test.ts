@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { compileNamespaces } from '../../src/event/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { namespacesFor } from '../../src/service/auth/authorize.js';
 import { conditionsWithin } from '../../src/service/auth/query-scope.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
 import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
@@ -30,6 +31,7 @@ const PRIVATE: ReadonlySet<string> = new Set([
   'erasures.askAll',
   'events.findReceiptHere',
   'events.getHere',
+  'events.onSent',
   'events.readHere',
   'events.submit',
   'restores.begin',
@@ -102,4 +104,19 @@ test('a condition may only cover namespaces that the caller can append to', () =
   // `/**` matches neither system namespaces nor names with a leading dot.
   for (const asked of ['/$parked/**', '/**/*', '/*.x/**']) assert.ok(!isAllowed('/**', asked), asked);
   assert.ok(isAllowed('/*/orders/**', '/*/orders/**'));
+});
+
+test('a cached scope is used only for the same combination of permissions', () => {
+  const permissions = [
+    { actions: ['read'], streams: [], namespaces: ['/shared'] },
+    { actions: ['read'], streams: ['a'], namespaces: ['/a'] },
+    { actions: ['read'], streams: ['b'], namespaces: ['/b'] },
+  ] as const;
+  const scopeIn = (stream: string) => namespacesFor({ ...unrestricted('ann'), permissions }, 'read', stream);
+  const scopes = ['a', 'b', 'c', 'a'].map(scopeIn);
+  assert.deepEqual(
+    scopes.map((scope) => scope?.globs.join()),
+    ['/shared,/a', '/shared,/b', '/shared', '/shared,/a'],
+  );
+  assert.equal(scopes[3], scopes[0]);
 });

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { compileQuery } from '../../src/event/index.js';
-import type { ReadRequest } from '../../src/service/read/read-request.js';
-import { eventsInRows, packBody } from '../../src/wire/index.js';
+import type { ReadPart, ReadRequest } from '../../src/service/read/read-request.js';
+import { compileErasureSelector, eventsInRows, packBody } from '../../src/wire/index.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
 import { readWith, streamOf } from './read-fixture.js';
 
@@ -53,4 +55,51 @@ test("a read spread to a replica waits until the client's last known counter is 
   void stream.submit(packBody([{ namespace: '/late', data: Buffer.alloc(1) }]));
   await cluster.settle();
   assert.deepEqual((await reading).counters, [minCounter]);
+});
+
+const CHANGES_DURING_CONFIRMATION = {
+  'no change': { expected: [1, 3], loads: 1 },
+  'an append': { expected: [1, 3, 5], loads: 2 },
+  'an erasure': { expected: [3], loads: 2 },
+};
+
+for (const [change, { expected, loads }] of Object.entries(CHANGES_DURING_CONFIRMATION))
+  test(`a load starts before its end is confirmed, and is correct after ${change}`, async ({ mock }) => {
+    const { cluster, stream } = await streamOf(BATCHES.slice(0, 1));
+    const { group } = stream;
+    const load = mock.method(stream, 'load');
+    const majority = new EventEmitter();
+    mock.method(group, 'confirmReadIndex', async () => (await once(majority, 'confirmed'))[0], { times: 1 });
+    const parts: ReadPart[] = [];
+    const reading = readWith(stream, { filter: FILTER, consistency: 'confirmed' }, parts);
+    await cluster.settle();
+    assert.deepEqual([(await load.mock.calls[0]?.result)?.count, parts], [2, []]);
+
+    if (change === 'an append') void stream.submit(packBody([{ namespace: '/a/1', data: Buffer.alloc(1) }]));
+    await cluster.settle();
+    const { commitIndex } = group;
+    if (change === 'an erasure') {
+      const selector = compileErasureSelector({ ids: ['1.1'] });
+      await Promise.all([stream.eraser.erase({ selector, account: '', reason: '' }), cluster.advance(100)]);
+    }
+    majority.emit('confirmed', commitIndex);
+    assert.deepEqual([(await reading).counters, load.mock.callCount()], [expected, loads]);
+  });
+
+test('a load after each small append sees it without reading the log', async ({ mock }) => {
+  const cluster = new TestCluster({ founders: [1], cacheBytes: 2 ** 20, segmentBytes: 2 ** 20 });
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  await readWith(stream, { filter: FILTER });
+  const read = mock.method(stream.group, 'read');
+  const expected = new Map<string, number[]>();
+  // Enough keys to move the memory table's newest entries into a sorted group twice.
+  for (let counter = 1; counter < 300; counter++) {
+    const root = `/c/${(counter * 7) % 11}`;
+    expected.set(root, [...(expected.get(root) ?? []), counter]);
+    void stream.submit(packBody([{ namespace: `${root}/${counter % 2}`, data: Buffer.alloc(1) }]));
+    await cluster.settle();
+    assert.deepEqual((await readWith(stream, { filter: { subtrees: [root] } })).counters, expected.get(root));
+  }
+  assert.equal(read.mock.callCount(), 0);
 });

@@ -84,18 +84,21 @@ export interface Scope extends NamespaceFilter {
  */
 export function namespacesFor(caller: Caller, action: Action, stream?: string, group?: GroupTarget): Scope | undefined {
   const granted = caller.permissions.filter((permission) => covers(permission, action, stream, group));
-  if (granted.length === 0) throw denied(caller, action, stream, groupsHint(caller, action, stream));
+  const first = granted[0];
+  if (first === undefined) throw denied(caller, action, stream, groupsHint(caller, action, stream));
   if (action !== 'append') caller.meter?.call(action);
   if (granted.some(({ namespaces }) => namespaces.length === 0)) return undefined;
-  const [only] = granted;
-  if (only === undefined || granted.length > 1) return scopeOf(granted.flatMap(({ namespaces }) => namespaces));
-  const scope = SCOPES.get(only) ?? scopeOf(only.namespaces);
-  SCOPES.set(only, scope);
+  const known = SCOPES.get(first) ?? [];
+  for (const { permissions, scope } of known)
+    if (permissions.length === granted.length && permissions.every((each, at) => each === granted[at])) return scope;
+  const scope = scopeOf(granted.flatMap(({ namespaces }) => namespaces));
+  SCOPES.set(first, [{ permissions: granted, scope }, ...known.slice(0, SCOPES_PER_PERMISSION - 1)]);
   return scope;
 }
 
-/** Cached because every batch from a producer needs its scope. */
-const SCOPES = new WeakMap<Permission, Scope>();
+/** The scopes of recent combinations of permissions, by the first of them. Every read and batch needs its scope. */
+const SCOPES = new WeakMap<Permission, { readonly permissions: readonly Permission[]; readonly scope: Scope }[]>();
+const SCOPES_PER_PERMISSION = 4;
 
 export function scopeOf(globs: readonly string[]): Scope {
   return { ...compileNamespaces({ globs }), globs };
@@ -165,8 +168,9 @@ function groupsHint({ permissions }: Caller, action: Action, stream: string | un
 }
 
 function isAmong(streams: readonly string[], stream: string): boolean {
+  if (streams.length === 0) return true;
   const name = (stream || DEFAULT_STREAM).toLowerCase();
-  return streams.length === 0 || streams.some((each) => each.toLowerCase() === name);
+  return streams.some((each) => each.toLowerCase() === name);
 }
 
 function denied({ principal }: Caller, action: Action, stream: string | undefined, hint = ''): FlotillaError {

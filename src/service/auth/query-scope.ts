@@ -67,7 +67,8 @@ function areWithin(selectors: NamespaceSelectors, scope: Scope): boolean {
   const isTemplateWithin = (template: string): boolean =>
     isLiteralGlob(template) ? scope.matches(template) : scope.globs.some((granted) => isCovered(template, granted));
   const isSubtreeWithin = (root: string): boolean =>
-    !isSystemNamespace(root) && scope.globs.some((granted) => compileGlob(granted).everything);
+    !isSystemNamespace(root) &&
+    scope.globs.some((granted) => granted.endsWith('**/*') && compileGlob(granted).everything);
   return (
     selectsNamespaces(selectors) &&
     globs.every((glob) => isCoveredBy(scope, glob)) &&

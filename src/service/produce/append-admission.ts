@@ -304,15 +304,14 @@ export class AppendAdmission {
     isTimed = false,
   ): Promise<Receipt> {
     const place = await proposal;
-
-    const deadLetters = await stream.deadLettersOf(place);
+    const deadLetters = stream.state.validation?.deadLetters ? await stream.deadLettersOf(place) : [];
     this.metrics.deadLetters.inc(deadLetters.length);
     this.metrics.eventsIn.inc(count);
     this.metrics.bytesIn.inc(body.byteLength);
     this.metrics.batchesIn.inc();
     const receipt = receiptOf(stream, place, count, deadLetters);
     if (place.isDuplicate) return { isDuplicate: true, ...receipt };
-    return isTimed ? { timestampMs: stream.timestampOf(place), ...receipt } : receipt;
+    return isTimed ? Object.assign(receipt, { timestampMs: stream.timestampOf(place) }) : receipt;
   }
 
   /** Throws SHUTTING_DOWN once the node is stopping. */

@@ -101,11 +101,15 @@ export class ReadChunks {
   private addBatch(batch: StoredBatch): Promise<void> | undefined {
     const before = this.collected.batches.length === 0 ? this.deliver() : undefined;
     if (before !== undefined) return before.then(() => this.addBatch(batch));
+    this.collect(batch);
+    return this.isFull ? this.deliver() : undefined;
+  }
+
+  private collect(batch: StoredBatch): void {
     this.collected.batches.push(batch.bytes);
     const { baseCounter, count } = batch.header;
     const savedBytes = plainLengthOf(batch.body) - batch.body.byteLength;
     this.added(count, batch.bytes.byteLength, this.plan.backwards ? baseCounter : baseCounter + count - 1, savedBytes);
-    return this.isFull ? this.deliver() : undefined;
   }
 
   /** Adds events that are already filtered and in read order. */
@@ -167,6 +171,12 @@ export class ReadChunks {
     this.sentCounter = this.lastCounter;
     this.onSent(events.length, bytes);
     return this.sink.send({ kind: 'events', events });
+  }
+
+  /** Sends a few whole batches as one message. Requires that nothing is collected. */
+  sendBatches(batches: readonly StoredBatch[]): Promise<void> | undefined {
+    for (const batch of batches) this.collect(batch);
+    return this.flush();
   }
 
   /** Like {@link flush}, but detects stalls. Used while records are held in memory for this reader. */

@@ -10,10 +10,19 @@ import {
   type Selection,
   selectingEvents,
 } from '../../wire/index.js';
-import { endPosition, firstPosition, lastCounterAt, startPosition } from './read-position.js';
+import { endPosition, firstPosition, lastCounterAt, type ReadPosition, startPosition } from './read-position.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
 import type { Reader } from './read-resources.js';
 import { ThreadedScan } from './threaded-scan.js';
+
+const ALWAYS: TimeBound = () => true;
+const NEVER: TimeBound = () => false;
+
+/** The range of a read that has no bounds other than its start. */
+export function rangeFrom({ index, afterCounter }: ReadPosition, { filter }: ReadPlan, last: LogIndex): ReadRange {
+  const beforeCounter = Number.POSITIVE_INFINITY;
+  return { filter, first: index, last, afterCounter, beforeCounter, isSince: ALWAYS, isBehind: NEVER };
+}
 
 /**
  * Resolves a read's bounds within the log committed up to `end`. Event ids used as bounds must belong to this stream,
@@ -23,8 +32,8 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
   const { filter, sinceMs, untilMs } = plan;
   const start = plan.start === undefined ? firstPosition(stream) : await startPosition(stream, plan.start);
   const stop = plan.end === undefined ? undefined : await endPosition(stream, plan.end);
-  const isSince: TimeBound = sinceMs === 0 ? () => true : stream.state.timeBound(sinceMs);
-  const isBehind: TimeBound = endsNow(stream, untilMs) ? () => false : stream.state.timeBound(untilMs);
+  const isSince: TimeBound = sinceMs === 0 ? ALWAYS : stream.state.timeBound(sinceMs);
+  const isBehind: TimeBound = endsNow(stream, untilMs) ? NEVER : stream.state.timeBound(untilMs);
   const since = sinceMs === 0 ? undefined : await stream.group.indexOfTime(isSince);
   const until = untilMs === Number.POSITIVE_INFINITY ? undefined : await stream.group.indexOfTime(isBehind);
   const range: ReadRange = {

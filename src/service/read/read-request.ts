@@ -128,7 +128,8 @@ export function filterFor(
 
 /** Validates a request before anything is read. `scope` is set if the caller may read only some namespaces. */
 export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): ReadPlan {
-  checkCombination(request);
+  const contradiction = contradictionIn(request);
+  if (contradiction !== undefined) throw invalidArgument(contradiction);
   const { incarnation = '', filter = {}, backwards = false, tail = false, fromNow = false, packed = false } = request;
   requireIncarnation(stream, incarnation);
   if (request.channel) checkChannelName(request.channel, 'channel');
@@ -158,30 +159,30 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
   };
 }
 
-/** Throws INVALID_ARGUMENT if the request combines incompatible options. */
-function checkCombination(request: ReadRequest): void {
-  const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0, latest = false } = request;
-  const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
-  const contradictions: readonly (readonly [holds: boolean, why: string])[] = [
-    [startAfter !== '' && startAt !== '', 'start_at: specify either start_after or start_at'],
-    [endBefore !== '' && endAt !== '' && !latest, 'end_at: specify either end_before or end_at'],
-    [tail && endBefore !== '', 'end_before: cannot be combined with tail'],
-    [tail && endAt !== '', 'end_at: cannot be combined with tail'],
-    [tail && untilMs !== undefined, 'until_ms: cannot be combined with tail'],
-    [tail && backwards, 'backwards: cannot be combined with tail'],
-    [backwards && last !== 0, 'last: cannot be combined with backwards; use limit instead'],
-    [channel !== '' && hasTerms(filter), 'channel: cannot be combined with a glob or filter'],
-    [fromNow && !tail, 'from_now: requires tail'],
-    [fromNow && latest, 'latest: cannot be combined with from_now, which skips all stored events'],
-    [nonDurable && !tail, 'non_durable: requires tail'],
-    [fromNow && last !== 0, 'last: cannot be combined with from_now'],
-    [
-      Boolean(request.snapshotKey) && isPartial(request),
-      'snapshot_key: can only be combined with globs, types, tags and any_of',
-    ],
-  ];
-  const met = contradictions.find(([holds]) => holds);
-  if (met !== undefined) throw invalidArgument(met[1]);
+/** Returns why the request's options are incompatible, if they are. */
+function contradictionIn(request: ReadRequest): string | undefined {
+  const { tail, last, latest, fromNow } = request;
+  if (request.startAfter && request.startAt) return 'start_at: specify either start_after or start_at';
+  if (request.endBefore && request.endAt && !latest) return 'end_at: specify either end_before or end_at';
+  const ending = tail ? endingFieldOf(request) : undefined;
+  if (ending !== undefined) return `${ending}: cannot be combined with tail`;
+  if (request.backwards && last) return 'last: cannot be combined with backwards; use limit instead';
+  if (request.channel && hasTerms(request.filter ?? {})) return 'channel: cannot be combined with a glob or filter';
+  if (fromNow && !tail) return 'from_now: requires tail';
+  if (fromNow && latest) return 'latest: cannot be combined with from_now, which skips all stored events';
+  if (request.nonDurable && !tail) return 'non_durable: requires tail';
+  if (fromNow && last) return 'last: cannot be combined with from_now';
+  if (request.snapshotKey && isPartial(request))
+    return 'snapshot_key: can only be combined with globs, types, tags and any_of';
+  return undefined;
+}
+
+/** The field that makes a read end elsewhere than at the end of the stream, if any. */
+function endingFieldOf({ endBefore, endAt, untilMs, backwards }: ReadRequest): string | undefined {
+  if (endBefore) return 'end_before';
+  if (endAt) return 'end_at';
+  if (untilMs !== undefined) return 'until_ms';
+  return backwards ? 'backwards' : undefined;
 }
 
 /** Whether a read returns anything other than all stored events of its query, in order. */

@@ -18,6 +18,8 @@ export class ReadResources {
   /** Slots for concurrent namespace listings and traces. */
   readonly lists: WeightedSemaphore;
   readonly threads: ScanThreads | undefined;
+  /** @internal The short reads that are waiting for a majority to confirm their end. */
+  confirming = 0;
   private open = 0;
 
   constructor(threads?: ScanThreads) {
@@ -88,6 +90,20 @@ export class Reader implements TimeSlices {
 
   requireConnected(): void {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader disconnected');
+  }
+
+  /**
+   * Waits for a majority to confirm a read. If no other read is waiting, the node probably has nothing else to do, and
+   * `onIdle` runs once the request to the other nodes has been sent.
+   */
+  async confirm<End>(confirming: Promise<End>, onIdle: () => void): Promise<End> {
+    const idle = this.readResources.confirming++ === 0 ? setImmediate(onIdle) : undefined;
+    try {
+      return await confirming;
+    } finally {
+      this.readResources.confirming--;
+      clearImmediate(idle);
+    }
   }
 
   /** Runs a read of records with a worst-case memory reservation. {@link hold} reports the actual usage. */

@@ -1,4 +1,4 @@
-import { LIMITS, type LogIndex } from '../../base/index.js';
+import type { LogIndex } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type EventRows, eventsInRows, joinRows, packGathered, splitRows } from '../../wire/index.js';
 import type { ReadPart, ReadPlan, ReadRange } from './read-request.js';
@@ -17,19 +17,29 @@ export function mayBeShort(plan: ReadPlan): boolean {
   return plan.limit >= LIMIT_MIN && plan.sinceMs === 0 && !Number.isFinite(plan.untilMs) && !Number.isFinite(plan.last);
 }
 
-/**
- * Fetches the whole result of a read that {@link mayBeShort} from the index, without decoding it. Returns undefined if
- * it does not fit in one response or the index cannot provide it.
- */
-export async function loadShort(
-  stream: Stream,
-  { filter, limit }: ReadPlan,
-  { afterCounter }: ReadRange,
-  through: LogIndex,
-): Promise<EventRows | undefined> {
-  const rows = await stream.load(filter, { through, afterCounter, maxBytes: LIMITS.readResponseBytes });
-  // If retention has overtaken the start of the read, the general path reports the gap.
-  if (rows === undefined || afterCounter + 1 < stream.first.firstCounter) return undefined;
+/** Fetches the whole result of a read that {@link mayBeShort} from the index, without decoding it. */
+export class ShortLoad {
+  /** Resolves with undefined if the result does not fit in one response or the index cannot provide it. */
+  readonly rows: Promise<EventRows | undefined>;
+  private readonly stream: Stream;
+  private readonly range: ReadRange;
+  private readonly erasureIndex: LogIndex;
+
+  constructor(stream: Stream, range: ReadRange) {
+    this.stream = stream;
+    this.range = range;
+    this.erasureIndex = stream.state.erasureIndex;
+    this.rows = stream.load(range.filter, { through: range.last, afterCounter: range.afterCounter });
+  }
+
+  /** Whether a load of this range would return the same rows if it started now. */
+  covers({ last, afterCounter }: ReadRange): boolean {
+    const { range, stream, erasureIndex } = this;
+    return last === range.last && afterCounter === range.afterCounter && erasureIndex === stream.state.erasureIndex;
+  }
+}
+
+export function firstRows(rows: EventRows, limit: number): EventRows {
   if (rows.count <= limit) return rows;
   const bytes = Buffer.from(rows.bytes.buffer, rows.bytes.byteOffset, rows.bytes.byteLength);
   return joinRows(splitRows({ bytes, start: 0, end: bytes.byteLength }, '').slice(0, limit));

@@ -20,9 +20,8 @@ export function observeTails(
   onSubscribed: OnSubscribed,
   read: StreamingCall<ReadRequest, ReadPart>,
 ): StreamingCall<ReadRequest, ReadPart> {
-  return async (caller, request, sink, signal) => {
-    const { stream, channel, tail } = request;
-    if (tail !== true) return await read(caller, request, sink, signal);
+  const tail: typeof read = async (caller, request, sink, signal) => {
+    const { stream, channel } = request;
     let onEnd = (): void => undefined;
     const send = (part: ReadPart): Promise<void> | undefined => {
       if (part.kind === 'started') onEnd = onSubscribed(caller, { stream, ...(channel && { channel }) });
@@ -34,6 +33,7 @@ export function observeTails(
       onEnd();
     }
   };
+  return (caller, request, sink, signal) => (request.tail === true ? tail : read)(caller, request, sink, signal);
 }
 
 /** Runs a consumer's session and reports it as a subscription once the consumer has joined. */

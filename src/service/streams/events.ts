@@ -40,7 +40,7 @@ import type {
   StreamingContext,
 } from '../routing/dispatcher.js';
 import { relayedProducer } from '../routing/relayed-sessions.js';
-import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from './streams.js';
+import { findStream, knownStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from './streams.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;
@@ -95,7 +95,7 @@ export class EventUseCases {
     this.findReceipt = dispatcher.register(OPERATIONS.findReceipt, (...call) => this.findReceiptHere(...call));
     const read = dispatcher.registerStreaming<ReadRequest, ReadPart>(
       OPERATIONS.read,
-      (...call) => this.readHere(...call),
+      (context, request) => this.readHere(context, request),
       ({ channel = '' }) => (channel === '' ? OPERATIONS.read : OPERATIONS.readChannel),
     );
     this.readInto = options.onSubscribed === undefined ? read : observeTails(options.onSubscribed, read);
@@ -205,7 +205,7 @@ export class EventUseCases {
     admission.requireOpen();
     const stream =
       request.spread === undefined
-        ? await findStream(streams, request.stream)
+        ? (knownStream(streams, request.stream) ?? (await streams.seek(request.stream)))
         : this.spreading.currentReplica(request.stream);
     const plan = planRead(request, stream, scope);
     // List other replicas only from cluster version 5, because an older replica would ignore `spread`.
@@ -221,33 +221,31 @@ export class EventUseCases {
             scope,
             this.options.view,
           );
-    const onSent = (events: number, bytes: number): void => {
-      metrics.eventsOut.inc(events);
-      metrics.bytesOut.inc(bytes);
+    const { tails, onSent } = this;
+    const send = (chosen: ReadPlan, ended: AbortSignal): Promise<void> => {
+      const reader = new Reader(readResources, ended);
+      return new ReadSession({ stream, plan: chosen, sink, reader, tails, onSent }).run(snapshot, targets);
     };
-    const send = (chosen: ReadPlan, ended: AbortSignal): Promise<void> =>
-      new ReadSession({
-        stream,
-        plan: chosen,
-        sink,
-        reader: new Reader(readResources, ended),
-        tails: this.tails,
-        onSent,
-      }).run(snapshot, targets);
-    const subscribe = async (): Promise<void> => {
+    readResources.enter();
+    metrics.readStreams.inc();
+    try {
+      if (channel === '') return await send(plan, signal);
       const found = await findChannel(stream, channel, plan.consistency === 'local');
       const filter = filterFor(found.filter, scope, compileStoredFilter);
       await stream.subscribers.run(found, signal, (ended) => send({ ...plan, ...filter }, ended));
-    };
-    metrics.readStreams.inc();
-    try {
-      await withLeaderHint(streams, stream, () =>
-        readResources.admit(() => (channel === '' ? send(plan, signal) : subscribe())),
-      );
+    } catch (error) {
+      throw withLeader(error, streams, stream);
     } finally {
       metrics.readStreams.dec();
+      readResources.leave();
     }
   }
+
+  private readonly onSent = (events: number, bytes: number): void => {
+    const { eventsOut, bytesOut } = this.options.metrics;
+    eventsOut.inc(events);
+    bytesOut.inc(bytes);
+  };
 
   private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
     const { streams, admission } = this.options;
