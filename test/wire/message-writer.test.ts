@@ -57,5 +57,7 @@ test('64-bit integers of every width are written and read as by the protobuf lib
       );
     }
   }
+  for (const text of ['0', '300', '9007199254740991', '9007199254740993', '18446744073709551615'])
+    assert.equal(String(new MessageReader(new MessageWriter().uint64(text).finish(), false).uint64()), text);
   assert.throws(() => new MessageReader(Uint8Array.of(0x80), false).uint64(), /premature EOF/);
 });

@@ -1,5 +1,4 @@
 import { crc32 } from 'node:zlib';
-import { Packr } from 'msgpackr';
 import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../../base/index.js';
 import {
   bodyHeaderOf,
@@ -23,9 +22,12 @@ import {
   type TextColumn,
 } from './batch-body.js';
 import { binaryHeader, malformed } from './body-cursor.js';
+import { BodyWriter } from './body-writer.js';
 import { checkingBlocks } from './compressed-body.js';
 import { DataBlocks } from './data-blocks.js';
 import { checkingTags, encodeTags } from './tags-column.js';
+
+const writer = new BodyWriter();
 
 /** Encodes a batch of 1 to 65,536 events that have passed `checkNewEvent`. Each event's data is copied once. */
 export function packBody(events: readonly NewEvent[]): PackedBody {
@@ -37,50 +39,50 @@ export function packBody(events: readonly NewEvent[]): PackedBody {
 export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const count = events.length;
   assert(count >= 1 && count <= LIMITS.eventsPerBatch, `invalid batch size: ${count} events`);
-  const namespaces = new DistinctTexts(count);
   const lengths = new Uint32Array(count);
   let dataBytes = 0;
-  let plain = true;
+  let hasParents = false;
+  let hasTypes = false;
+  let hasContentTypes = false;
+  let hasMetadata = false;
   let isTagged = false;
   let isScheduled = false;
   let position = 0;
   for (const event of events) {
-    namespaces.add(event.namespace);
     const { length } = event.data;
     lengths[position++] = length;
     dataBytes += length;
-    plain &&= event.parentId === undefined && !event.type && !event.contentType && event.metadata === undefined;
+    hasParents ||= event.parentId !== undefined;
+    hasTypes ||= Boolean(event.type);
+    hasContentTypes ||= Boolean(event.contentType);
+    hasMetadata ||= event.metadata !== undefined && event.metadata.size > 0;
     isTagged ||= event.tags !== undefined && event.tags.length > 0;
     isScheduled ||= encodeSchedule(event) !== 0;
   }
 
-  const front = packElements([BODY_VERSION, count, namespaces.distinct, namespaces.index(), lengthsColumn(lengths)]);
-  const dataHeader = binaryHeader(dataBytes);
-  const optional = plain
-    ? NO_OPTIONAL_COLUMNS
-    : packElements([
-        parentsColumn(events),
-        textsColumn(events, (event) => event.type),
-        textsColumn(events, (event) => event.contentType),
-        metadataColumn(events),
-      ]);
-  const tagged = isTagged ? Buffer.concat([optional, packElements(encodeTags(events))]) : optional;
-  const back = isScheduled ? Buffer.concat([tagged, ...schedulesColumn(events)]) : tagged;
+  writer.clear();
+  writer.byte(bodyHeaderOf(isTagged, isScheduled));
+  writer.write(BODY_VERSION);
+  writer.write(count);
+  for (const column of textsColumn(events.map(({ namespace }) => namespace))) writer.write(column);
+  writer.write(lengthsColumn(lengths));
+  writer.binaryHeader(dataBytes);
+  const dataAt = writer.length;
+  writer.write(hasParents ? parentsColumn(events) : null);
+  writer.write(hasTypes ? textsColumn(events.map(({ type }) => type ?? '')) : null);
+  writer.write(hasContentTypes ? textsColumn(events.map(({ contentType }) => contentType ?? '')) : null);
+  writer.write(hasMetadata ? metadataColumn(events) : null);
+  if (isTagged) for (const column of encodeTags(events)) writer.write(column);
+  if (isScheduled) writer.write(schedulesColumn(events));
 
-  const bodyBytes = 1 + front.byteLength + dataHeader.byteLength + dataBytes + back.byteLength;
-  const body = Buffer.allocUnsafe(before + bodyBytes);
-  body[before] = bodyHeaderOf(isTagged, isScheduled);
-  body.set(front, before + 1);
-  let offset = before + 1 + front.byteLength;
-  body.set(dataHeader, offset);
-  offset += dataHeader.byteLength;
+  const body = writer.finish(before, dataAt, dataBytes);
+  let offset = before + dataAt;
   position = 0;
   for (const { data } of events) {
     body.set(data, offset);
     // Reuse the saved length, because reading it from a typed array that is not in the CPU cache is slow.
     offset += lengths[position++] ?? 0;
   }
-  body.set(back, offset);
   return body;
 }
 
@@ -90,20 +92,6 @@ export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBo
   const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).byteLength));
   body[0] = bodyHeaderOf(hasTags(scheduled), false);
   return { body, count, checksum: crc32(body) };
-}
-
-const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
-const NIL = 0xc0;
-/** The encoding of empty parent, type, content type and metadata columns. */
-const NO_OPTIONAL_COLUMNS = new Uint8Array([NIL, NIL, NIL, NIL]);
-
-/**
- * Encodes elements without an array header, so that a body can be assembled from pieces around its data. The result is
- * never overwritten, but callers should copy it, because it keeps a larger buffer alive.
- */
-function packElements(elements: readonly unknown[]): Uint8Array {
-  assert(elements.length < 16, 'too many elements for a one-byte array header');
-  return packr.pack(elements).subarray(1);
 }
 
 /** Builds a dictionary-encoded column: distinct strings in order of first appearance, and an index per event. */
@@ -153,8 +141,7 @@ function lengthsColumn(lengths: Uint32Array): Uint8Array | number {
   return column;
 }
 
-function parentsColumn(events: readonly NewEvent[]): Uint8Array | null {
-  if (events.every((event) => event.parentId === undefined)) return null;
+function parentsColumn(events: readonly NewEvent[]): Uint8Array {
   const column = Buffer.alloc(events.length * PARENT_BYTES);
   const view = viewOf(column);
   for (let at = 0; at < events.length; at++) {
@@ -166,21 +153,20 @@ function parentsColumn(events: readonly NewEvent[]): Uint8Array | null {
   return column;
 }
 
-function schedulesColumn(events: readonly NewEvent[]): [header: Uint8Array, values: Uint8Array] {
+function schedulesColumn(events: readonly NewEvent[]): Uint8Array {
   const values = Buffer.allocUnsafe(events.length * SCHEDULE_BYTES);
   for (const [at, event] of events.entries()) values.writeDoubleLE(encodeSchedule(event), at * SCHEDULE_BYTES);
-  return [binaryHeader(values.byteLength), values];
+  return values;
 }
 
-function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): unknown[] | null {
-  if (events.every((event) => !textOf(event))) return null;
-  const texts = new DistinctTexts(events.length);
-  for (const event of events) texts.add(textOf(event) ?? '');
-  return [texts.distinct, texts.index()];
+function textsColumn(texts: readonly string[]): [distinct: readonly string[], index: Uint8Array | null] {
+  if (texts.length === 1) return [texts, null];
+  const column = new DistinctTexts(texts.length);
+  for (const text of texts) column.add(text);
+  return [column.distinct, column.index()];
 }
 
-function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] | null {
-  if (events.every((event) => event.metadata === undefined || event.metadata.size === 0)) return null;
+function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] {
   return events.map(({ metadata }) => (metadata === undefined || metadata.size === 0 ? null : sortedPairs(metadata)));
 }
 

@@ -4,8 +4,18 @@ import type * as proto from './proto.js';
 
 export function filterToProto(terms: FilterTerms): proto.Filter {
   const { exclude = [], where = [], anyOf = [], ignoreCase = false } = terms;
-  const others = { exclude: [...exclude], where: [...where], anyOf: anyOf.map(itemToProto), ignoreCase };
-  return Object.assign(itemToProto(terms), others);
+  const { globs, subtrees, templates, types, tags } = itemToProto(terms);
+  return {
+    globs,
+    subtrees,
+    templates,
+    types,
+    tags,
+    exclude: [...exclude],
+    where: [...where],
+    anyOf: anyOf.map(itemToProto),
+    ignoreCase,
+  };
 }
 
 /** In protobuf, an empty list is an absent one. */
@@ -36,30 +46,22 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[]):
   );
 }
 
+/** The messages share their lists with the conditions. */
 export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.AppendCondition[] {
-  return conditions.map(
-    ({
-      globs,
-      exclude = [],
-      types = [],
-      tags = [],
-      subtrees = [],
-      anyOf = [],
-      within = [],
-      after,
-      erasureGeneration = 0,
-      retainedFrom = 0,
-    }) => ({
-      globs: [...globs],
-      exclude: [...exclude],
-      types: [...types],
-      tags: [...tags],
-      subtrees: [...subtrees],
-      anyOf: anyOf.map(itemToProto),
-      within: [...within],
-      after: after === undefined ? '' : formatEventId(after),
-      erasureGeneration,
-      retainedFrom,
-    }),
-  );
+  return conditions.map(conditionToProto);
+}
+
+function conditionToProto(terms: ConditionTerms): proto.AppendCondition {
+  return {
+    globs: terms.globs as string[],
+    exclude: (terms.exclude ?? []) as string[],
+    types: (terms.types ?? []) as string[],
+    tags: (terms.tags ?? []) as string[],
+    subtrees: (terms.subtrees ?? []) as string[],
+    anyOf: terms.anyOf?.map(itemToProto) ?? [],
+    within: (terms.within ?? []) as string[],
+    after: terms.after === undefined ? '' : formatEventId(terms.after),
+    erasureGeneration: terms.erasureGeneration ?? 0,
+    retainedFrom: terms.retainedFrom ?? 0,
+  };
 }

@@ -3,8 +3,8 @@ import { BinaryReader } from '@bufbuild/protobuf/wire';
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const decodeUtf8 = (bytes: Uint8Array): string => strictUtf8.decode(bytes);
 
-/** A varint of this many bytes is below 2^28, so V8 stores it without an allocation. */
-const SHORT_VARINT_BYTES = 4;
+/** A varint of this many bytes is below 2^49, which is enough for counters and timestamps. */
+const SHORT_VARINT_BYTES = 7;
 
 /** Rejects invalid UTF-8, and reads small 64-bit numbers without the cost of a BigInt. */
 export class MessageReader extends BinaryReader {
@@ -19,18 +19,25 @@ export class MessageReader extends BinaryReader {
   }
 
   override uint64(): bigint | string {
-    return this.isShortVarint() ? String(this.uint32()) : super.uint64();
+    return this.shortVarint() ?? super.uint64();
   }
 
   override int64(): bigint | string {
-    const value = super.int64();
+    const value = this.shortVarint() ?? super.int64();
     if (!this.saturates || typeof value === 'string' || value <= Number.MAX_SAFE_INTEGER) return value;
     return BigInt(Number.MAX_SAFE_INTEGER);
   }
 
-  private isShortVarint(): boolean {
+  /** Returns undefined, and reads nothing, if the varint is longer or truncated. */
+  private shortVarint(): string | undefined {
     const end = Math.min(this.len, this.pos + SHORT_VARINT_BYTES);
-    for (let at = this.pos; at < end; at++) if ((this.source[at] ?? 0) < 0x80) return true;
-    return false;
+    for (let at = this.pos, value = 0, factor = 1; at < end; at++, factor *= 0x80) {
+      const byte = this.source[at] ?? 0;
+      value += (byte & 0x7f) * factor;
+      if (byte >= 0x80) continue;
+      this.pos = at + 1;
+      return String(value);
+    }
+    return undefined;
   }
 }

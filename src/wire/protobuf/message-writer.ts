@@ -36,8 +36,9 @@ export class MessageWriter extends BinaryWriter {
   }
 
   /** Most 64-bit fields hold safe integers, which need no conversion to BigInt. */
-  override uint64(value: string | number | bigint): this {
-    if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0) return super.uint64(value);
+  override uint64(given: string | number | bigint): this {
+    const value = Number(given);
+    if (!Number.isSafeInteger(value) || value < 0) return super.uint64(given);
     if (value < 2 ** 32) return this.uint32(value);
     // Bit 28 forces four bytes with continuation bits. The fifth byte is then replaced with the high bits.
     const high = Math.floor(value / 2 ** 28);
@@ -76,8 +77,8 @@ export class MessageWriter extends BinaryWriter {
   /** `allocate` supplies the memory of a message with large fields. */
   override finish(allocate: Allocate = Buffer.allocUnsafe): Uint8Array<ArrayBuffer> {
     const { insertions, state } = this;
-    const length = state.pos + lengthOf(insertions);
-    const message = insertions.length === 0 ? Buffer.allocUnsafe(length) : allocate(length);
+    const message =
+      insertions.length === 0 ? Buffer.allocUnsafe(state.pos) : allocate(state.pos + lengthOf(insertions));
     let from = 0;
     let to = 0;
     for (const { at, bytes } of insertions) {
