@@ -5,6 +5,7 @@ import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
 import { onAbort, STOPPED } from '../connection/signals.js';
+import { Alarm } from './alarm.js';
 import {
   abortedBeforeSend,
   isPermanentRejection,
@@ -23,7 +24,10 @@ import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
+import { ResponseTimer } from './response-timer.js';
 import type { Sequencer } from './sequencer.js';
+
+const BURST_BATCHES = 4;
 
 /**
  * Groups calls into batches, sends them and settles the calls. A batch contains the calls made in one event loop turn,
@@ -44,12 +48,11 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
-  private readonly pumpTask = new CoalescedTask(() => this.pump());
+  private readonly pumpTask = new CoalescedTask(() => this.pump(performance.now()));
   /** Whether any call was abandoned since the last pump. */
   private hasAbandonedCalls = false;
-  private wasAnswered = false;
   private lastError: FlotillaError | undefined;
-  private deadlineTimer: NodeJS.Timeout | undefined;
+  private readonly deadline = new Alarm(() => this.expire());
   /** Created by `close`, and resolved once every call has settled. */
   private closing: Deferred<void> | undefined;
 
@@ -70,7 +73,7 @@ export class BatchSender implements ProduceLinkEvents {
       ...context,
     });
     this.responseTimer = new ResponseTimer(
-      () => this.congestionWindow.overdueMs(this.connection.overdueMs, performance.now()),
+      (nowMs) => this.congestionWindow.overdueMs(this.connection.overdueMs, nowMs),
       () => this.overdue(),
     );
   }
@@ -84,12 +87,16 @@ export class BatchSender implements ProduceLinkEvents {
     if (this.closing !== undefined) throw new FlotillaError('CANCELLED', 'the producer is closed');
     if (signal?.aborted === true) throw abortedBeforeSend();
     const { timeoutMs } = this.context;
-    const call = new PendingCall(events, bytes, performance.now() + timeoutMs, terms);
+    const nowMs = performance.now();
+    // A call whose signal is aborted in the same turn must still be unsent, so that its outcome is known.
+    const isImmediate = signal === undefined && this.sendsAtOnce;
+    const call = new PendingCall(events, bytes, nowMs + timeoutMs, terms);
     const outcome = call.outcome();
     this.pending.add(call);
-    this.deadlineTimer ??= setTimeout(() => this.expire(), timeoutMs);
+    if (!this.deadline.isSet) this.deadline.set(timeoutMs, nowMs);
     if (signal !== undefined) this.abandonOnAbort(call, outcome, signal);
-    this.schedule();
+    if (isImmediate) this.pump(nowMs);
+    else this.schedule();
     return outcome;
   }
 
@@ -98,17 +105,23 @@ export class BatchSender implements ProduceLinkEvents {
     this.closing ??= deferred<void>();
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
-    this.responseTimer.end();
+    this.deadline.close();
+    this.responseTimer.close();
     this.connection.close();
   }
 
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
-    const batch = this.answered(requestId);
-    if (batch === undefined) return;
+    const nowMs = performance.now();
+    const batch = this.pending.answered(requestId);
+    if (batch !== undefined) this.acknowledge(link, batch, receipt, nowMs);
+    this.proceed(nowMs);
+  }
+
+  private acknowledge(link: ProduceLink, batch: Batch, receipt: proto.Receipt, nowMs: number): void {
     this.connection.succeeded({ wasSentBefore: batch.maybeProposed });
     this.leaderHints.acknowledged(link);
     this.lastError = undefined;
-    this.congestionWindow.acknowledged(batch.sentMs, performance.now());
+    this.congestionWindow.acknowledged(batch.sentMs, nowMs);
     if (receipt.isDuplicate) this.skip(batch, undefined);
     else this.sequencer.settle(batch, receipt.incarnation);
     this.pending.drop(batch);
@@ -117,15 +130,19 @@ export class BatchSender implements ProduceLinkEvents {
     } catch (error) {
       this.pending.reject(batch, this.unknown(batch, messageOf(error), error));
     }
-    this.schedule();
   }
 
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
     if (error.uncertain && this.switchToNewLeader(link)) return;
     if (LEADERSHIP_LOST.has(error.code) && this.dropLateLeader(link)) return;
-    const batch = this.answered(requestId);
-    if (batch === undefined) return;
-    this.congestionWindow.refused(error, performance.now());
+    const nowMs = performance.now();
+    const batch = this.pending.answered(requestId);
+    if (batch !== undefined) this.refused(link, batch, error, nowMs);
+    this.proceed(nowMs);
+  }
+
+  private refused(link: ProduceLink, batch: Batch, error: FlotillaError, nowMs: number): void {
+    this.congestionWindow.refused(error, nowMs);
     const isOutOfOrder = OUT_OF_ORDER.has(error.code) && this.sequencer.hasEarlier(batch);
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfOrder)) {
       this.lastError = error;
@@ -134,7 +151,6 @@ export class BatchSender implements ProduceLinkEvents {
     } else if (batch.number !== undefined && this.onBatchRejected(batch, error)) {
       this.connection.leave(link, error);
     }
-    this.schedule();
   }
 
   onLeader(link: ProduceLink, { address, members, isThisNode }: proto.LeaderNotice): void {
@@ -146,8 +162,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (!hasChanged) this.responseTimer.extend();
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node forwarded the batches in flight to the former leader, which may never respond.
-    this.responseTimer.end();
-    this.responseTimer.begin(LIMITS.clientFormerLeaderMs);
+    this.responseTimer.restart(performance.now(), LIMITS.clientFormerLeaderMs);
   }
 
   onEnd(link: ProduceLink, error: FlotillaError, isResponsive = false): void {
@@ -160,13 +175,11 @@ export class BatchSender implements ProduceLinkEvents {
     this.connection.lost(link, error, isResponsive);
   }
 
-  private answered(requestId: number): Batch | undefined {
-    const batch = this.pending.answered(requestId);
-    this.responseTimer.end();
-    // The next pump restarts the timer, once for all the responses in a message.
-    this.wasAnswered = true;
-    this.schedule();
-    return batch;
+  /** Call this after a response has been handled. */
+  private proceed(nowMs: number): void {
+    if (this.pending.inFlightCount > 0) this.responseTimer.restart(nowMs);
+    else this.responseTimer.end();
+    if (this.pending.hasWork || this.awaitsAnswers || this.connection.draining) this.schedule();
   }
 
   /** Fails over to another node. The batches in flight are resent with the same sequence numbers and deduplicated. */
@@ -214,10 +227,12 @@ export class BatchSender implements ProduceLinkEvents {
     this.pumpTask.schedule();
   }
 
-  private pump(): void {
-    if (this.wasAnswered && this.pending.inFlightCount > 0) this.responseTimer.begin();
-    this.wasAnswered = false;
-    const nowMs = performance.now();
+  /** Independent calls share no batch, so only a burst of them gains from waiting for the end of the turn. */
+  private get sendsAtOnce(): boolean {
+    return !this.sequencer.isOrdered && !this.pending.hasWork && this.pending.inFlightCount < BURST_BATCHES;
+  }
+
+  private pump(nowMs: number): void {
     const lateMs = this.connection.open === undefined ? 0 : nowMs + this.congestionWindow.marginMs(nowMs);
     if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasAbandonedCalls = true;
     if (this.hasAbandonedCalls) this.dropAbandoned();
@@ -235,16 +250,21 @@ export class BatchSender implements ProduceLinkEvents {
       return;
     }
     if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
-    while (!this.awaitsAnswers && this.pending.inFlightCount < this.windowLeft && link.endedWith === undefined) {
-      const batch = this.pending.sendNext(performance.now(), this.congestionWindow.answerMs, link.isCrowded);
+    while (this.pending.hasWork && this.hasRoom(nowMs) && link.endedWith === undefined) {
+      const batch = this.pending.sendNext(nowMs, this.congestionWindow.answerMs, link.isCrowded);
       if (batch === undefined) return;
       if (this.compression?.isOpen) batch.compress();
       link.send(batch, this.sequencer.stamp(batch), this.responseTimer.begin);
     }
   }
 
-  private get windowLeft(): number {
-    return this.sequencer.hasUnsettled ? 1 : this.congestionWindow.window(this.pending.firstSentMs, performance.now());
+  private hasRoom(nowMs: number): boolean {
+    const { inFlightCount } = this.pending;
+    if (this.awaitsAnswers) return false;
+    if (inFlightCount === 0) return true;
+    return (
+      !this.sequencer.hasUnsettled && inFlightCount < this.congestionWindow.window(this.pending.firstSentMs, nowMs)
+    );
   }
 
   private connectingFailed(error: FlotillaError): void {
@@ -347,7 +367,7 @@ export class BatchSender implements ProduceLinkEvents {
     const nowMs = performance.now();
     const next = this.pending.expire(nowMs, (batch) => this.timeOut(batch));
     this.hasAbandonedCalls = true;
-    this.deadlineTimer = next === undefined ? undefined : setTimeout(() => this.expire(), Math.max(1, next - nowMs));
+    if (next !== undefined) this.deadline.set(next - nowMs, nowMs);
     this.schedule();
   }
 
@@ -420,59 +440,7 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private emptied(): void {
-    clearTimeout(this.deadlineTimer);
-    this.deadlineTimer = undefined;
+    this.deadline.clear();
     this.closing?.resolve();
-  }
-}
-
-/** Fires when batches are in flight and no response has arrived for too long. */
-class ResponseTimer {
-  private readonly overdueMs: () => number;
-  private readonly onOverdue: () => void;
-  private timer: NodeJS.Timeout | undefined;
-  private lateFromMs = Number.POSITIVE_INFINITY;
-
-  constructor(overdueMs: () => number, onOverdue: () => void) {
-    this.overdueMs = overdueMs;
-    this.onOverdue = onOverdue;
-  }
-
-  /** Whether half of the original timeout has elapsed, regardless of extensions. */
-  get isLate(): boolean {
-    return performance.now() >= this.lateFromMs;
-  }
-
-  /** Starts the timer, unless it is running. Called when a batch has been written to the connection. */
-  readonly begin = (timeoutMs?: number): void => {
-    if (this.timer !== undefined) return;
-    const ms = timeoutMs ?? this.overdueMs();
-    this.lateFromMs = performance.now() + ms / 2;
-    this.wait(ms);
-  };
-
-  /** Restarts a running timer, because the leader is still working on the batches in flight. */
-  extend(): void {
-    if (this.timer === undefined) return;
-    clearTimeout(this.timer);
-    this.wait(this.overdueMs());
-  }
-
-  /** Stops the timer when a response arrives or none is expected any longer. */
-  end(): void {
-    clearTimeout(this.timer);
-    this.lateFromMs = Number.POSITIVE_INFINITY;
-    this.timer = undefined;
-  }
-
-  private wait(ms: number): void {
-    this.timer = setTimeout(() => {
-      // Wait in two halves, so that responses that arrived while the event loop was blocked are read before the
-      // timeout.
-      this.timer = setTimeout(() => {
-        this.end();
-        this.onOverdue();
-      }, ms / 2);
-    }, ms / 2);
   }
 }

@@ -32,7 +32,11 @@ export class PendingBatches {
 
   /** Whether anything is waiting to be sent. */
   get hasWork(): boolean {
-    return this.waiting.length > 0 || this.batches.length > this.inFlight.size;
+    return this.waiting.length > 0 || this.hasUnsentBatch;
+  }
+
+  private get hasUnsentBatch(): boolean {
+    return this.batches.length > this.inFlight.size;
   }
 
   /** The oldest batch. */
@@ -81,7 +85,7 @@ export class PendingBatches {
    */
   sendNext(nowMs: number, answerMs: number, isCrowded = false): Batch | undefined {
     for (;;) {
-      const again = this.batches.find(isUnsent);
+      const again = this.hasUnsentBatch ? this.batches.find(isUnsent) : undefined;
       if (again !== undefined && !again.maybeProposed && again.expiresBefore(nowMs + answerMs)) return undefined;
       const batch = again ?? (isCrowded && this.canGrow ? undefined : this.closeBatch());
       if (batch === undefined) return undefined;
@@ -156,6 +160,7 @@ export class PendingBatches {
 
   /** Rejects the calls that were definitely not proposed and expire by `byMs`. Returns whether any was in a batch. */
   shed(byMs: number, error: () => FlotillaError): boolean {
+    if (!this.hasUnsentBatch && (this.waiting.peek()?.deadlineMs ?? Number.POSITIVE_INFINITY) > byMs) return false;
     let shared: FlotillaError | undefined;
     const rejectIfLate = (call: PendingCall): boolean => {
       if (call.deadlineMs > byMs) return false;
