@@ -3,7 +3,7 @@ import { proto } from '../wire/index.js';
 import { Access } from './access.js';
 import { Administration } from './administration.js';
 import { Aggregate } from './aggregates/aggregate.js';
-import type { CommandOptions, Decide } from './aggregates/command.js';
+import type { CommandOptions, CommandTarget, Decide } from './aggregates/command.js';
 import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
 import type { AggregateOptions, Evolve } from './aggregates/model.js';
 import type { AggregateScope } from './aggregates/scope.js';
@@ -79,6 +79,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** @internal */
   protected readonly context: ClientContext;
   private readonly producer: Producer;
+  private readonly commandTarget: CommandTarget<EventInput>;
   private readonly publisher: Publisher;
   /** The open producers. */
   private readonly producers = new Set<Producer>();
@@ -104,6 +105,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     this.access = new Access(this.context);
     this.publisher = new Publisher(this.context);
     this.producer = this.startProducer(ProducerIdentity.unnamed());
+    this.commandTarget = { producer: this.producer, context: this.context, form: UNTYPED_FORM };
   }
 
   /**
@@ -194,8 +196,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     evolve: Evolve<State, Event>,
     options?: AggregateOptions<State>,
   ): Aggregate<State, Event, EventInput> {
-    const form = UNTYPED_FORM;
-    return new Aggregate({ client: this, context: this.context, form }, { of, form, initial, evolve, options });
+    return new Aggregate(this.commandTarget, { of, form: UNTYPED_FORM, initial, evolve, options });
   }
 
   /**
@@ -209,7 +210,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     decide: Decide<StatesOf<Given>, EventInput>,
     options: CommandOptions = {},
   ): Promise<JointReceipt<Given> | undefined> {
-    return changeJointly({ client: this, context: this.context, form: UNTYPED_FORM }, aggregates, decide, options);
+    return changeJointly(this.commandTarget, aggregates, decide, options);
   }
 
   /**
@@ -262,7 +263,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   typed<Schemas extends EventSchemas, IsStrict extends boolean = boolean>(
     events: EventDefinitions<Schemas, IsStrict>,
   ): TypedClient<Schemas, IsStrict> {
-    return new TypedClient(this, this.context, events);
+    return new TypedClient(this, this.commandTarget, events);
   }
 
   /** Lists the stream's consumer groups by name. */

@@ -35,8 +35,10 @@ export class Aggregate<State, Out, In> {
    * @example
    * const balance = await account.read();
    */
-  async read(options: CallOptions = {}): Promise<State> {
-    return (await this.load(options)).state;
+  async read(options?: CallOptions): Promise<State> {
+    const load = this.newLoad(options);
+    await load.read();
+    return load.takeState();
   }
 
   /**
@@ -46,8 +48,10 @@ export class Aggregate<State, Out, In> {
    * const { state, position } = await cart.load();
    * await cart.change(checkOut, { expectPosition: position });
    */
-  async load(options: CallOptions = {}): Promise<Loaded<State>> {
-    return (await new AggregateLoad(this.reader, signalOf(options)).read()) as Loaded<State>;
+  async load(options?: CallOptions): Promise<Loaded<State>> {
+    const load = this.newLoad(options);
+    await load.read();
+    return { state: load.takeState(), position: positionOf(load.history) };
   }
 
   /**
@@ -63,17 +67,29 @@ export class Aggregate<State, Out, In> {
    */
   async change(
     decide: (state: State) => readonly In[] | Promise<readonly In[]>,
-    options: ChangeOptions = {},
+    options?: ChangeOptions,
   ): Promise<ChangeReceipt<State> | undefined> {
     if (typeof decide !== 'function') throw invalidArgument('decide: must be a value of type function');
-    signalOf(options, checkChangeOptions);
-    const outcome = await new Command(this.target, [this.reader], ([state]) => decide(state as State), options).run();
+    if (options !== undefined) checkChangeOptions(options);
+    const outcome = await new Command(
+      this.target,
+      [this.reader],
+      (states) => decide(states[0] as State),
+      options,
+    ).run();
     if (outcome === undefined) return undefined;
     const only = () => outcome.loads()[0] as AggregateLoad<State>;
     return changeReceipt(
       outcome.receipt,
       () => only().takeState(),
       () => positionOf(only().history),
+    );
+  }
+
+  private newLoad(options: CallOptions | undefined): AggregateLoad<State> {
+    return new AggregateLoad(
+      this.reader as HistoryReader<State>,
+      options === undefined ? undefined : signalOf(options),
     );
   }
 }

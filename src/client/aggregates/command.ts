@@ -3,9 +3,10 @@ import { type NewEvent, parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { Delivery } from '../groups/delivery.js';
-import { type AppendOptions, CONDITION_TERMS } from '../produce/append-options.js';
+import { CONDITION_TERMS } from '../produce/append-options.js';
 import { type EventInput, toNewEvents } from '../produce/event-input.js';
 import { findReceipt } from '../produce/find-receipt.js';
+import type { Producer } from '../produce/producer.js';
 import type { Receipt } from '../produce/receipt.js';
 import { tracedEventsOf } from '../tracing/send-span.js';
 import type { EventForm } from '../typed/event-form.js';
@@ -40,7 +41,7 @@ export interface ChangeOptions extends CommandOptions {
 
 /** The client that appends a command's events. */
 export interface CommandTarget<In> {
-  readonly client: { append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> };
+  readonly producer: Producer;
   readonly context: ClientContext;
   readonly form: Pick<EventForm<unknown, In>, 'encode'>;
 }
@@ -93,7 +94,7 @@ export class Command<In> {
     target: CommandTarget<In>,
     readers: readonly HistoryReader<unknown>[],
     decide: Decide<unknown[], In>,
-    options: ChangeOptions,
+    options: ChangeOptions = {},
   ) {
     const { context } = target;
     const delivery = options.delivery as Delivery | undefined;
@@ -104,14 +105,18 @@ export class Command<In> {
     this.decide = decide;
     this.options = options;
     this.delivery = delivery;
-    this.contender = new Contender(context, readers.map(({ scope }) => scope.name).join(', '), options.signal);
+    this.contender = new Contender(context, readers, options.signal);
   }
 
   /** Resolves with undefined if `decide` returned no events. */
   async run(): Promise<Outcome | undefined> {
     try {
+      if (this.contender.isContended) await this.contender.takeTurn();
       const earlier = await this.begin();
       if (earlier !== undefined) return await this.repeated(earlier);
+      // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
+      // Another client may have done the read.
+      for (const { history } of this.loads) this.target.context.incarnation.observe(history.incarnation);
       for (;;) {
         const attempt = await this.attempt();
         if (attempt.kind === 'appended') return attempt.outcome;
@@ -129,23 +134,16 @@ export class Command<In> {
   }
 
   /** Loads the aggregates. Returns the receipt of the idempotency key instead, if it has been used. */
-  private async begin(): Promise<Receipt | undefined> {
-    if (this.contender.isContended) await this.contender.takeTurn();
+  private begin(): Promise<Receipt | undefined> {
     const minId = this.delivery?.origin.eventId ?? '';
     const finding = this.findReceipt();
     const only = finding === undefined && this.loads.length === 1 ? this.loads[0] : undefined;
-    if (only !== undefined) await only.begin(minId);
-    else {
-      const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
-      const [receipt, results] = await Promise.all([finding, loading]);
-      if (receipt !== undefined) return receipt;
-      for (const result of results) if (result.status === 'rejected') throw result.reason;
-    }
-    const { incarnation } = this.target.context;
-    // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
-    // Another client may have done the read.
-    for (const { history } of this.loads) incarnation.observe(history.incarnation);
-    return undefined;
+    if (only !== undefined) return only.begin(minId);
+    const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
+    return Promise.all([finding, loading]).then(([receipt, results]) => {
+      if (receipt === undefined) for (const result of results) if (result.status === 'rejected') throw result.reason;
+      return receipt;
+    });
   }
 
   private async attempt(): Promise<Attempt> {
@@ -176,7 +174,7 @@ export class Command<In> {
       return { kind: 'outdated' };
     }
     this.contender.leave();
-    return { kind: 'appended', outcome: await this.outcomeOf(receipt, tracedEventsOf(receipt) ?? events) };
+    return { kind: 'appended', outcome: this.outcomeOf(receipt, events) ?? (await this.readBack(receipt)) };
   }
 
   private checkPosition(): void {
@@ -188,7 +186,10 @@ export class Command<In> {
 
   private append(inputs: readonly EventInput[], events: readonly NewEvent[]): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
-    const options = { idempotencyKey, signal, [CONDITION_TERMS]: this.loads.map(({ condition }) => condition) };
+    const conditions = this.loads.map(({ condition }) => condition);
+    if (this.delivery === undefined)
+      return this.target.producer.appendChecked(events, { conditions, idempotencyKey: idempotencyKey ?? '' }, signal);
+    const options = { idempotencyKey, signal, [CONDITION_TERMS]: conditions };
     // Append the data in its already encoded form, so that the stored bytes equal those added to the local history.
     const encoded = inputs.map((input, at) => {
       const { data, contentType } = events[at] ?? input;
@@ -196,7 +197,7 @@ export class Command<In> {
         ? Object.assign({}, input, { data, contentType })
         : input;
     });
-    return this.delivery?.respondEncoded(encoded, options) ?? this.target.client.append(encoded, options);
+    return this.delivery.respondEncoded(encoded, options);
   }
 
   /** Brings the aggregates up to date. Rethrows the error of the append if another attempt cannot help. */
@@ -243,17 +244,24 @@ export class Command<In> {
   private async repeated(receipt: Receipt): Promise<Outcome> {
     this.contender.leave();
     await this.delivery?.acknowledge({ signal: this.options.signal });
-    return await this.outcomeOf(receipt, undefined);
+    return await this.readBack(receipt);
+  }
+
+  /** Returns undefined if the events may not have been stored as they were sent. */
+  private outcomeOf(receipt: Receipt, events: readonly NewEvent[]): Outcome | undefined {
+    const { loads } = this;
+    const { timestampMs } = receipt;
+    if (timestampMs === undefined || receipt.isDuplicate || receipt.deadLetters.length > 0) return undefined;
+    const appended = { events: (tracedEventsOf(receipt) ?? events).map(unshared), receipt, timestampMs };
+    for (const load of loads) load.appended(appended);
+    return { receipt, loads: () => loads };
   }
 
   /** Never rejects, because the events have been appended. */
-  private async outcomeOf(receipt: Receipt, events: readonly NewEvent[] | undefined): Promise<Outcome> {
+  private async readBack(receipt: Receipt): Promise<Outcome> {
     const { loads } = this;
-    const { timestampMs, isDuplicate, deadLetters } = receipt;
     try {
-      if (events !== undefined && timestampMs !== undefined && !isDuplicate && deadLetters.length === 0)
-        for (const load of loads) load.appended(events, receipt, timestampMs);
-      else await Promise.all(loads.map((load) => load.readThrough(receipt)));
+      await Promise.all(loads.map((load) => load.readThrough(receipt)));
       return { receipt, loads: () => loads };
     } catch (error) {
       return {
@@ -264,6 +272,11 @@ export class Command<In> {
       };
     }
   }
+}
+
+/** The application may reuse its buffers and maps once it has the receipt. */
+function unshared(event: NewEvent): NewEvent {
+  return { ...event, data: Buffer.from(event.data), metadata: event.metadata && new Map(event.metadata) };
 }
 
 function isOneMoment(loads: readonly AggregateLoad<unknown>[]): boolean {

@@ -14,6 +14,10 @@ const TURN_MS = 250;
 
 type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing'>;
 
+interface Named {
+  readonly scope: { readonly name: string };
+}
+
 /** For each client and contended aggregate, a promise that resolves when the last queued command has had its turn. */
 const QUEUES = new WeakMap<ContenderContext, Map<string, Promise<void>>>();
 
@@ -24,7 +28,7 @@ const QUEUES = new WeakMap<ContenderContext, Map<string, Promise<void>>>();
  */
 export class Contender {
   private readonly context: ContenderContext;
-  private readonly key: string;
+  private readonly readers: readonly Named[];
   private readonly signal: AbortSignal | undefined;
   private readonly deadlineMs: number;
   private conflicts = 0;
@@ -32,9 +36,9 @@ export class Contender {
   private endTurn: (() => void) | undefined;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(context: ContenderContext, key: string, signal: AbortSignal | undefined) {
+  constructor(context: ContenderContext, readers: readonly Named[], signal: AbortSignal | undefined) {
     this.context = context;
-    this.key = key;
+    this.readers = readers;
     this.signal = signal;
     this.deadlineMs = performance.now() + context.timeoutMs;
   }
@@ -77,8 +81,13 @@ export class Contender {
 
   /** Lets the next command proceed. Must be called when the command ends. */
   leave(): void {
+    if (this.endTurn === undefined) return;
     clearTimeout(this.timer);
-    this.endTurn?.();
+    this.endTurn();
+  }
+
+  private get key(): string {
+    return this.readers.map(({ scope }) => scope.name).join(', ');
   }
 
   private get remainingMs(): number {

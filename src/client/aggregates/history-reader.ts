@@ -5,19 +5,11 @@ import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
-import type { ReadOptions, ReadStarted } from '../read/read-options.js';
+import { type ReadOptions, requestForAll } from '../read/read-options.js';
 import { warnOnce } from '../warnings.js';
-import { memoryOf } from './copied-event.js';
-import {
-  afterIdOf,
-  detached,
-  extended,
-  type History,
-  oldestOf,
-  ReplayedEvent,
-  type StoredSnapshot,
-} from './history.js';
+import { afterIdOf, detached, extended, type History, oldestOf, ReplayedEvent } from './history.js';
 import type { Fold } from './model.js';
+import { Replay } from './replay.js';
 import { checkRetention } from './retention.js';
 import { Scope, type Selector } from './scope.js';
 import { SnapshotRead } from './snapshot-read.js';
@@ -45,12 +37,12 @@ export class HistoryReader<State> {
   readonly snapshots: Snapshots<State> | undefined;
 
   constructor(context: ClientContext, fold: Fold<State>) {
-    const { of, form, options } = fold.model;
+    const { of, checkedFilter, form, options } = fold.model;
     const snapshot = options?.snapshot;
     this.context = context;
     this.fold = fold;
     this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, form.signature);
-    this.scope = new Scope(of);
+    this.scope = new Scope(of, checkedFilter);
   }
 
   /** The selector for the next read. */
@@ -59,8 +51,15 @@ export class HistoryReader<State> {
     return (hasSubtrees ? this.scope.subtree : undefined) ?? this.scope.fallback;
   }
 
+  /** Extends the scope to these events, and returns whether the selector still covers it. */
+  covers(selector: Selector, events: readonly { readonly namespace: string }[]): boolean {
+    if (selector.isExact) return true;
+    for (const { namespace } of events) this.scope.include(namespace);
+    return this.isCurrent(selector);
+  }
+
   /** Returns false if the selector is known to miss some of the aggregate's events. */
-  isCurrent(selector: Selector): boolean {
+  private isCurrent(selector: Selector): boolean {
     return selector.isExact || selector.key === this.scope.fallback.key;
   }
 
@@ -77,118 +76,85 @@ export class HistoryReader<State> {
 
   /** Reads from the snapshot or the beginning, and applies the events as they arrive. */
   async readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
+    const { context, fold } = this;
     // All loads must select events in the same way, by subtree or by glob, to find the same snapshots.
-    if (this.scope.subtree !== undefined) await askOnce(this.context, FEATURES.queries, reading.signal);
-    for (let restartsLeft = this.fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
+    const asking = this.scope.subtree && askOnce(context, FEATURES.queries, reading.signal);
+    if (asking !== undefined) await asking;
+    for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
+      const { selector } = this;
+      const replay = new Replay(fold, keepBytes, Boolean(context.aggregateCacheBytes));
+      const read = this.fullRead(selector, reading, replay);
       try {
-        const replayed = await this.readAllWith(this.selector, reading, keepBytes);
-        if (replayed !== undefined) return replayed;
+        await this.follow(read, selector, replay);
       } catch (error) {
         // The state covers the retained events, so a read that retention has overtaken starts again.
-        const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
-        if (!isOvertaken || restartsLeft-- === 0) throw error;
+        if (error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && restartsLeft-- > 0) continue;
+        throw error;
       }
+      if (!this.isCurrent(selector)) continue;
+      const isSound = fold.check(replay.state);
+      const checking = this.checkCompleteness(read, reading);
+      if (checking !== undefined) await checking;
+      if (isSound && read instanceof SnapshotRead) await read.saveIfDue();
+      context.pool.activeVersion.learnFromRead(read.erasureGeneration);
+      return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
     }
   }
 
   /** Reads the events appended after the end of `earlier`. Returns undefined if that history is no longer valid. */
-  async readNew(earlier: History, reading: Reading): Promise<History | undefined> {
+  async readNew(earlier: History, reading: Omit<Reading, 'endAt'>): Promise<History | undefined> {
+    const { context } = this;
     const { selector } = earlier;
     if (!this.isCurrent(selector)) return undefined;
-    const { options, started } = optionsOf(selector, reading, afterIdOf(earlier));
-    const read = new EventRead(this.context, options);
+    const request = requestForAll(context.stream, selector.filter, reading.consistency);
+    request.startAfter = afterIdOf(earlier) ?? '';
+    const read = new EventRead(context, reading, request);
     const added: Event[] = [];
+    const apply = (events: readonly Event[]): void => {
+      for (const event of events) added.push(context.aggregateCacheBytes ? detached(event) : event);
+    };
     try {
-      await this.follow(read, selector, (events) => {
-        for (const event of events) added.push(this.kept(event));
-      });
+      await this.follow(read, selector, { apply });
     } catch (error) {
       const isGone = error instanceof FlotillaError && /^POSITION_(REMOVED|MISMATCH)$/.test(error.code);
       if (isGone) return undefined;
       throw error;
     }
-    const isSame = started.incarnation === earlier.incarnation && read.erasureGeneration === earlier.erasureGeneration;
+    const isSame = read.incarnation === earlier.incarnation && read.erasureGeneration === earlier.erasureGeneration;
     const isRetained = read.firstCounter <= (oldestOf(earlier) ?? Number.POSITIVE_INFINITY);
     if (!isSame || !isRetained || !this.isCurrent(selector)) return undefined;
-    await this.checkRetention(read, reading);
-    return extended(earlier, added, started.endId);
+    await this.checkCompleteness(read, reading);
+    return extended(earlier, added, read.endId);
   }
 
-  /** Reads the whole history with one selector. Returns undefined if the selector turns out to miss events. */
-  private async readAllWith(
-    selector: Selector,
-    reading: Reading,
-    keepBytes: number,
-  ): Promise<Replayed<State> | undefined> {
-    const { context, fold, snapshots } = this;
-    const { options, started } = optionsOf(selector, reading, undefined);
-    let state = fold.begin();
-    let snapshot: StoredSnapshot | undefined;
-    let [count, lastCounter, bytes] = [0, 0, 0];
-    const kept: Event[] = [];
-    const fromSnapshot =
-      snapshots === undefined || reading.endAt !== undefined
-        ? undefined
-        : new SnapshotRead(context, options, snapshots, snapshots.keyFor(state), (restored, stored) => {
-            ({ state, count } = restored);
-            snapshot = stored;
-            lastCounter = stored.lastCounter;
-          });
-    const read = fromSnapshot ?? new EventRead(context, options);
-    await this.follow(read, selector, (events) => {
-      if (bytes < keepBytes && Number.isFinite(keepBytes)) bytes += memoryOf(events);
-      const keeps = bytes < keepBytes;
-      for (const event of events) {
-        if (keeps) kept.push(this.kept(event));
-        state = fold.apply(state, keeps ? new ReplayedEvent(event) : event);
-      }
-      count += events.length;
-      lastCounter = events.at(-1)?.counter ?? lastCounter;
-    });
-    if (!this.isCurrent(selector)) return undefined;
-    const isSound = fold.check(state);
-    await this.checkRetention(read, reading);
-    if (fromSnapshot !== undefined && isSound) await fromSnapshot.saveIfDue({ state, count });
-    const { endId, incarnation } = started;
-    const { erasureGeneration, firstCounter } = read;
-    context.pool.activeVersion.learnFromRead(erasureGeneration);
-    const history = { selector, snapshot, events: kept, count, lastCounter, endId, incarnation, erasureGeneration };
-    // Keep the events only if the node reported its first retained counter. Without it, a later read could not tell
-    // whether retention has removed some of them.
-    return { history, state, isKept: bytes < keepBytes && firstCounter > 0 };
+  private fullRead({ filter }: Selector, reading: Reading, replay: Replay<State>): EventRead {
+    const { context, snapshots } = this;
+    const request = requestForAll(context.stream, filter, reading.consistency);
+    if (reading.endAt !== undefined) request.endAt = reading.endAt;
+    else if (snapshots !== undefined) return new SnapshotRead(context, reading, request, snapshots, replay);
+    return new EventRead(context, reading, request);
   }
 
-  /** Calls `onEvents` with each batch, and stops early if the selector turns out to miss events. */
-  private follow(read: EventRead, selector: Selector, onEvents: (events: readonly Event[]) => void): Promise<void> {
+  /** Applies each batch to `target`, and stops early if the selector turns out to miss events. */
+  private follow(read: EventRead, selector: Selector, target: Pick<Replay<State>, 'apply'>): Promise<void> {
     read.isOfAggregate = true;
-    return readEach(this.context, read, (events) => {
-      if (!selector.isExact) for (const { namespace } of events) this.scope.include(namespace);
-      return this.isCurrent(selector) ? onEvents(events) : false;
-    });
+    return readEach(this.context, read, (events) => this.covers(selector, events) && target.apply(events));
   }
 
-  private kept(event: Event): Event {
-    return this.context.aggregateCacheBytes ? detached(event) : event;
-  }
-
-  private checkRetention({ firstCounter }: EventRead, { signal }: Reading): Promise<void> | undefined {
+  /** Warns or rejects if the newest or the oldest events may be missing. */
+  private checkCompleteness({ isConfirmed, firstCounter }: EventRead, reading: Reading): Promise<void> | undefined {
+    if (!isConfirmed && reading.consistency !== 'local') warnOnce(UNCONFIRMED);
     const { history } = this.fold;
     if (firstCounter === 1 || history === 'partial') return undefined;
-    return checkRetention(this.context, firstCounter, history === 'complete', signal);
+    return checkRetention(this.context, firstCounter, history === 'complete', reading.signal);
   }
 }
 
-/** Builds the read options. The returned `started` object is filled in when the read starts. */
-function optionsOf(
-  { filter }: Selector,
-  { consistency, signal, endAt }: Reading,
-  startAfter: string | undefined,
-): { readonly options: ReadOptions; readonly started: { endId: string; incarnation: string } } {
-  const started = { endId: '', incarnation: '' };
-  const onStarted = ({ endId = '', incarnation, confirmed }: ReadStarted): void => {
-    started.endId = endAt ?? endId;
-    started.incarnation = incarnation;
-    if (!confirmed && consistency !== 'local') warnOnce(UNCONFIRMED);
-  };
-  return { options: { startAfter, endAt, consistency, onStarted, signal, ...filter }, started };
+function replayedBy<State>(replay: Replay<State>, read: EventRead, selector: Selector, endId: string): Replayed<State> {
+  const { state, snapshot, kept: events, count, lastCounter } = replay;
+  const { incarnation, erasureGeneration } = read;
+  const history = { selector, snapshot, events, count, lastCounter, endId, incarnation, erasureGeneration };
+  // Keep the events only if the node reported its first retained counter. Without it, a later read could not tell
+  // whether retention has removed some of them.
+  return { history, state, isKept: replay.hasKeptAll && read.firstCounter > 0 };
 }

@@ -1,6 +1,7 @@
 import { actorId, counter } from '../../base/index.js';
 import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.js';
 import { withJsonForm } from '../metadata.js';
+import type { Receipt } from '../produce/receipt.js';
 import { Event } from '../read/event.js';
 import { copiedEvent } from './copied-event.js';
 import type { Selector } from './scope.js';
@@ -75,6 +76,23 @@ export function extended(history: History, added: readonly Event[], endId: strin
   };
 }
 
+/** A command's stored events. They share no mutable value with the application. */
+export interface Appended {
+  readonly events: readonly NewEvent[];
+  readonly receipt: Receipt;
+  readonly timestampMs: number;
+}
+
+/** Extends a history with the events that were appended on the condition that it was current. */
+export function withAppended(history: History, { events, receipt, timestampMs }: Appended): History {
+  const first = receipt.eventId;
+  const added: Event[] = [];
+  for (const [at, event] of events.entries())
+    if (history.selector.matches(event))
+      added.push(storedAs(event, { counter: counter(first.counter + at), actor: first.actor }, timestampMs));
+  return extended(history, added, receipt.lastId);
+}
+
 /** Returns the history as it was at an event after its snapshot. */
 export function truncated(history: History, lastCounter: number, endId: string): History {
   const events = history.events.filter((event) => event.counter <= lastCounter);
@@ -109,9 +127,8 @@ export function detached({ source, position, counter: at, actor, timestampMs }: 
 }
 
 /** Returns an appended event as readers will see it. */
-export function storedAs(event: NewEvent, id: EventId, timestampMs: number): Event {
-  const { namespace, parentId, type, contentType, data } = event;
-  const metadata = event.metadata && new Map(event.metadata);
+function storedAs(event: NewEvent, id: EventId, timestampMs: number): Event {
+  const { namespace, parentId, type, contentType, data, metadata } = event;
   const deliverAt = dueMsOf(encodeSchedule(event), timestampMs) || undefined;
   const stored = { id, timestampMs, namespace, data, parentId, type, contentType, metadata, deliverAt };
   return copiedEvent(withTags(stored, event.tags && [...new Set(event.tags)].sort()));

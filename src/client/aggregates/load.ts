@@ -1,9 +1,7 @@
-import { counter } from '../../base/index.js';
 import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Receipt } from '../produce/receipt.js';
-import type { Event } from '../read/event.js';
-import { afterIdOf, extended, type History, isSame, oldestOf, positionOf, storedAs, truncated } from './history.js';
+import { type Appended, afterIdOf, type History, isSame, oldestOf, truncated, withAppended } from './history.js';
 import { type CachedHistory, HistoryCache } from './history-cache.js';
 import type { HistoryReader, Reading } from './history-reader.js';
 
@@ -43,6 +41,8 @@ export class AggregateLoad<State> {
   private current: History | undefined;
   /** The state that the read produced, until {@link takeState} returns it. */
   private unseen: { readonly state: State } | undefined;
+  /** The command's events, until the history is needed. Most callers never ask for the resulting state. */
+  private unapplied: Appended | undefined;
   private isCacheable = true;
 
   constructor(reader: HistoryReader<State>, signal: AbortSignal | undefined) {
@@ -53,6 +53,8 @@ export class AggregateLoad<State> {
 
   get history(): History {
     if (this.current === undefined) throw new Error('the aggregate has not been loaded');
+    if (this.unapplied !== undefined) this.current = withAppended(this.current, this.unapplied);
+    this.unapplied = undefined;
     return this.current;
   }
 
@@ -61,12 +63,17 @@ export class AggregateLoad<State> {
     const { history } = this;
     const after = afterIdOf(history);
     const oldest = this.reader.fold.history === 'complete' ? 1 : oldestOf(history);
+    const { globs, subtrees, types, tags, anyOf } = history.selector.condition;
     return {
+      globs,
+      subtrees,
+      types,
+      tags,
+      anyOf,
       after: after === undefined ? undefined : parseEventId(after, 'after'),
       erasureGeneration: history.erasureGeneration,
       // Only a cached history needs the retention check, because a read detects removed events itself.
       retainedFrom: this.origin === 'cache' ? oldest : undefined,
-      ...history.selector.condition,
     };
   }
 
@@ -78,14 +85,14 @@ export class AggregateLoad<State> {
   }
 
   /** Loads the aggregate with a default read, and keeps no more events than the cache can hold. */
-  async read(): Promise<Loaded<State>> {
-    if (this.cache !== undefined) await this.restore();
-    await this.update(undefined, this.cache?.limitBytes ?? 0);
-    return { state: this.takeState(), position: positionOf(this.history) };
+  read(): Promise<void> {
+    const { cache } = this;
+    if (cache === undefined) return this.update(undefined, 0);
+    return this.restore().then(() => this.update(undefined, cache.limitBytes));
   }
 
   /** Loads the aggregate for a command, as cheaply as possible. If it is read, it includes the events up to `minId`. */
-  async begin(minId: string): Promise<void> {
+  async begin(minId: string): Promise<undefined> {
     const { first, lastAcknowledgedId } = this.reader.context.incarnation;
     const mustRead = this.cache === undefined || (await this.restore());
     if (!mustRead && this.history.endId >= minId) return;
@@ -126,22 +133,15 @@ export class AggregateLoad<State> {
 
   /** Returns whether the history was read with a selector that also covers these new events. */
   covers(events: readonly NewEvent[]): boolean {
-    const { selector } = this.history;
-    if (!selector.isExact) for (const { namespace } of events) this.reader.scope.include(namespace);
-    return this.reader.isCurrent(selector);
+    return this.reader.covers(this.history.selector, events);
   }
 
   /** Adds the events that were appended under {@link condition}. */
-  appended(events: readonly NewEvent[], { eventId, lastId }: Receipt, timestampMs: number): void {
-    const { history } = this;
-    const added: Event[] = [];
-    for (const [at, event] of events.entries()) {
-      const id = { counter: counter(eventId.counter + at), actor: eventId.actor };
-      if (history.selector.matches(event)) added.push(storedAs(event, id, timestampMs));
-    }
-    this.current = extended(history, added, lastId);
+  appended(appended: Appended): void {
+    const { isExact } = this.history.selector;
+    this.unapplied = appended;
     this.unseen = undefined;
-    if (history.selector.isExact) this.store();
+    if (isExact) this.store();
   }
 
   /** Moves the history to the end of a receipt's events by reading them. */
@@ -187,8 +187,8 @@ export class AggregateLoad<State> {
   }
 
   private store(found?: 'nothing' | 'events'): void {
+    if (this.cache === undefined || !this.isCacheable) return;
     const { cache, history } = this;
-    if (cache === undefined || !this.isCacheable) return;
     const key = history.selector.key + this.token;
     if (this.suitsCache(history)) cache.put(key, history, found);
     else cache.delete(key);

@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
+import type { proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { optionsCheck } from '../option-check.js';
@@ -44,6 +45,8 @@ export type Evolve<State, Out> = (state: State, event: Out) => State;
 /** The application's definition of an aggregate. */
 export interface Model<State, Out> {
   readonly of: AggregateScope;
+  /** The filter of a query scope, if it is known to be valid. */
+  readonly checkedFilter?: proto.Filter | undefined;
   readonly form: EventForm<Out, never>;
   readonly initial: State;
   readonly evolve: Evolve<State, Out>;
@@ -58,15 +61,16 @@ const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must
 export class Fold<State> {
   readonly history: AggregateOptions['history'];
   readonly model: Model<State, unknown>;
-  private readonly ignoresUnknown: boolean;
+  private readonly ignoresUnknown: boolean = false;
 
   constructor(model: Model<State, unknown>, stream: string) {
-    const { evolve, options = {} } = model;
+    const { evolve, options } = model;
     if (typeof evolve !== 'function') throw invalidArgument('evolve: must be a value of type function');
+    this.model = model;
+    if (options === undefined) return;
     checkAggregateOptions(options, 'options', stream);
     this.history = wordOf(options.history, ['complete', 'partial'], 'history');
     this.ignoresUnknown = wordOf(options.unknownEvents, ['fail', 'ignore'], 'unknownEvents') === 'ignore';
-    this.model = model;
   }
 
   /** Returns an initial state that is not shared with any other replay. */

@@ -9,6 +9,7 @@ import {
   type QueriedFields,
   type Query,
 } from '../../event/index.js';
+import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
@@ -29,22 +30,33 @@ const DOTTED_LEVELS_MAX = 7;
 
 /** Selects an aggregate's events in reads and conditions. */
 export class Selector {
-  readonly filter: QueryScope;
   readonly condition: ConditionTerms;
   /** Whether the condition covers every event that the filter selects. */
   readonly isExact: boolean;
+  private readonly terms: proto.Filter;
+  private isChecked: boolean;
   private json: string | undefined;
   private query: Query | undefined;
 
-  constructor(filter: QueryScope, condition: ConditionTerms, isExact = true) {
-    this.filter = filter;
-    this.condition = condition;
-    this.isExact = isExact;
+  /** Pass `condition` only if it selects fewer events than `terms`. */
+  constructor(terms: proto.Filter, isChecked: boolean, condition?: ConditionTerms) {
+    this.condition = condition ?? terms;
+    this.isExact = condition === undefined;
+    this.terms = terms;
+    this.isChecked = isChecked;
+  }
+
+  /** Throws INVALID_ARGUMENT if a glob is invalid. */
+  get filter(): proto.Filter {
+    if (!this.isChecked) compileFilter(this.terms);
+    this.isChecked = true;
+    return this.terms;
   }
 
   /** A string that is the same for selectors with the same filter. */
   get key(): string {
-    this.json ??= JSON.stringify(this.isExact ? this.condition : this.filter);
+    const { globs, subtrees, types, tags, anyOf } = this.terms;
+    this.json ??= JSON.stringify([this.isExact, globs, subtrees, types, tags, anyOf]);
     return this.json;
   }
 
@@ -64,17 +76,19 @@ export class Selector {
 export class Scope {
   /** Undefined if the scope is not a namespace, or if nodes would reject that namespace as a subtree. */
   readonly subtree: Selector | undefined;
-  /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */
-  readonly name: string;
+  private readonly of: AggregateScope;
   /** Undefined if the scope is not a namespace. */
   private readonly namespace: string | undefined;
   private general: Selector | undefined;
   private dottedLevels = 0;
 
-  constructor(of: AggregateScope) {
+  /** `checkedFilter` is the valid filter of a query scope, if the caller has it. */
+  constructor(of: AggregateScope, checkedFilter?: proto.Filter) {
+    this.of = of;
     if (typeof of !== 'string' || of === '/') {
-      this.general = querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of);
-      this.name = this.general.condition.globs.join(', ') || JSON.stringify(of);
+      this.general = checkedFilter
+        ? new Selector(checkedFilter, true)
+        : querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of);
       return;
     }
     if (/\*|\/\{\w+\}(\/|$)/.test(of))
@@ -82,10 +96,14 @@ export class Scope {
     if (of.endsWith('/'))
       warnOnce(`aggregate ${of}: covers everything below this path; is an id missing? If not, omit the slash`, '/');
     const root = of.endsWith('/') ? of.slice(0, -1) : of;
-    this.name = root;
     this.namespace = root;
     if (!root.endsWith('/') && namespaceProblem(root) === undefined)
-      this.subtree = new Selector({ subtree: root }, { globs: [], subtrees: [root] });
+      this.subtree = new Selector(subtreeFilter(root), true);
+  }
+
+  /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */
+  get name(): string {
+    return this.namespace ?? (this.general?.condition.globs.join(', ') || JSON.stringify(this.of));
   }
 
   /**
@@ -112,11 +130,25 @@ export class Scope {
   }
 }
 
+function subtreeFilter(root: string): proto.Filter {
+  return {
+    globs: [],
+    subtrees: [root],
+    templates: [],
+    types: [],
+    tags: [],
+    exclude: [],
+    where: [],
+    anyOf: [],
+    ignoreCase: false,
+  };
+}
+
 function dottedSelector(root: string, levels: number): Selector {
   const literal = literalGlob(root);
   const glob = [literal, `${literal}/**`];
   for (let level = 0; level <= levels; level++) glob.push(`${glob.at(-1)}/.*`, `${glob.at(-1)}/.*/**`);
-  return new Selector({ glob }, { globs: glob.slice(0, -2) }, false);
+  return new Selector(filterToProto({ globs: glob }), false, { globs: glob.slice(0, -2) });
 }
 
 function querySelector(of: QueryScope): Selector {
@@ -126,10 +158,7 @@ function querySelector(of: QueryScope): Selector {
     const globs = typeof glob === 'string' ? [glob] : (glob ?? []);
     checkTexts(globs, 'glob');
     if (globs.length === 0) throw invalidArgument('glob: at least one glob is required, or tags, types or anyOf');
-    return new Selector({ glob: globs }, { globs });
+    return new Selector(filterToProto({ globs }), false);
   }
-  const filter = { glob, subtree, types, tags, anyOf };
-  const terms = filterOf(filter);
-  const { globs, subtrees } = terms;
-  return new Selector(filter, { globs, subtrees, types: terms.types, tags: terms.tags, anyOf: terms.anyOf });
+  return new Selector(filterOf({ glob, subtree, types, tags, anyOf }), true);
 }

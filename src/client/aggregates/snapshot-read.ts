@@ -4,14 +4,14 @@ import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';
-import type { StoredSnapshot } from './history.js';
-import type { Counted, Coverage, Snapshots } from './snapshots.js';
+import type { Replay } from './replay.js';
+import type { Coverage, Snapshots } from './snapshots.js';
 
 /** A read of an aggregate's events that starts after its snapshot, if the node has a usable one. */
 export class SnapshotRead<State> extends EventRead {
   private readonly snapshots: Snapshots<State>;
   private readonly key: string;
-  private readonly onSnapshot: (restored: Counted<State>, stored: StoredSnapshot) => void;
+  private readonly replay: Replay<State>;
   private readonly coverage: Coverage = {
     address: '',
     incarnation: '',
@@ -29,14 +29,14 @@ export class SnapshotRead<State> extends EventRead {
   constructor(
     context: Pick<ClientContext, 'stream' | 'incarnation'>,
     options: ReadOptions,
+    request: proto.ReadRequest,
     snapshots: Snapshots<State>,
-    key: string,
-    onSnapshot: SnapshotRead<State>['onSnapshot'],
+    replay: Replay<State>,
   ) {
-    super(context, options);
+    super(context, options, request);
     this.snapshots = snapshots;
-    this.key = key;
-    this.onSnapshot = onSnapshot;
+    this.key = snapshots.keyFor(replay.state);
+    this.replay = replay;
   }
 
   override request(): proto.ReadRequest {
@@ -67,9 +67,9 @@ export class SnapshotRead<State> extends EventRead {
   }
 
   /** Saves the state after the whole read, if enough events were applied. */
-  saveIfDue(state: Counted<State>): Promise<void> | undefined {
+  saveIfDue(): Promise<void> | undefined {
     const isDue = this.maySave && this.events >= this.snapshots.every;
-    return isDue ? this.snapshots.save(this.key, state, this.coverage, this.signal) : undefined;
+    return isDue ? this.snapshots.save(this.key, this.replay, this.coverage, this.signal) : undefined;
   }
 
   private begin({ incarnation, snapshot, maySaveSnapshot, snapshotGeneration }: proto.ReadStarted): void {
@@ -87,6 +87,6 @@ export class SnapshotRead<State> extends EventRead {
     // Like a checkpoint, a snapshot moves the position from which the read resumes.
     super.take({ content: { $case: 'checkpointId', value: lastId } }, this.coverage.address);
     const lastCounter = parseEventId(lastId, 'snapshot.last_id').counter;
-    this.onSnapshot(decoded, { bytes: snapshot.state, firstCounter: snapshot.firstCounter, lastCounter });
+    this.replay.restore(decoded, { bytes: snapshot.state, firstCounter: snapshot.firstCounter, lastCounter });
   }
 }

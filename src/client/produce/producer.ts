@@ -125,20 +125,19 @@ export class Producer implements AsyncDisposable {
     await this.close();
   }
 
+  /** @internal Like {@link append}, for events and terms that have been validated. It may also throw. */
+  appendChecked(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
+    const { stream, deprecated } = this.context;
+    checkMaxEventBytes(events, deprecated?.maxEventBytes);
+    if (registeredTelemetry() === undefined) return this.send(events, terms, signal);
+    const sending = { stream, unresolved: this.unresolved, keepsEvents: terms.conditions.length > 0 };
+    return traceSend(sending, events, (traced) => this.send(traced, terms, signal));
+  }
+
   /** Reports invalid input by rejecting the promise, like any other failure, instead of throwing. */
   private submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     try {
-      const events = makeEvents();
-      checkMaxEventBytes(events, this.context.deprecated?.maxEventBytes);
-      const terms = termsOf(options, this.context.stream);
-      const signal = options?.signal;
-      if (registeredTelemetry() === undefined) return this.send(events, terms, signal);
-      const sending = {
-        stream: this.context.stream,
-        unresolved: this.unresolved,
-        keepsEvents: terms.conditions.length > 0,
-      };
-      return traceSend(sending, events, (traced) => this.send(traced, terms, signal));
+      return this.appendChecked(makeEvents(), termsOf(options, this.context.stream), options?.signal);
     } catch (error) {
       return Promise.reject(error);
     }

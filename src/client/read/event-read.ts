@@ -19,6 +19,12 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   firstCounter = 0;
   /** The lowest erasure generation of the nodes that served these events. Undefined if one of them reported none. */
   erasureGeneration: number | undefined;
+  /** The id of the stream's last event when the read started. */
+  endId = '';
+  /** Whether a majority confirmed `endId`. */
+  isConfirmed = false;
+  /** Empty until the read has started. */
+  incarnation = '';
   isOfAggregate = false;
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
@@ -29,11 +35,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   /** The id of the last event delivered or skipped, or empty if there is none. */
   private lastId = '';
   private remaining: number;
-  /** The id of the stream's last event when the read started. */
-  private endId = '';
   /** The counter of `endId`. Unless it is a tail, the read ends there even after a failover. */
   private endCounter = Number.POSITIVE_INFINITY;
-  private incarnation = '';
   private endReached = false;
   /** Whether a tail's latest request was a bounded read of only its `last` events. */
   private isBounded = false;
@@ -46,17 +49,19 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   /** Set once a tail with `latest` has delivered the current state. From then on it needs every event. */
   private hasCurrentState = false;
 
-  constructor({ stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>, options: ReadOptions) {
-    const requested = requestOf(stream, options);
+  /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
+  constructor(
+    { stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>,
+    options: ReadOptions,
+    request = requestOf(stream, options),
+  ) {
     this.options = options;
     this.onReconnect = options.onReconnect;
     this.signal = options.signal;
     this.pin = incarnation;
-    const namesEvents = [requested.startAfter, requested.startAt, requested.endBefore, requested.endAt].some(
-      (id) => id !== '',
-    );
-    this.initialRequest = namesEvents ? { ...requested, incarnation: incarnation.first } : requested;
-    const { backwards, startAfter, startAt, limit } = this.initialRequest;
+    this.initialRequest = request;
+    const { backwards, startAfter, startAt, limit } = request;
+    if (startAfter || startAt || request.endBefore || request.endAt) request.incarnation = incarnation.first;
     const after = startAfter === '' ? undefined : parseEventId(startAfter, 'startAfter').counter;
     this.lastCounter = backwards ? undefined : after;
     this.floor = backwards ? (after ?? (startAt === '' ? 0 : parseEventId(startAt, 'startAt').counter - 1)) : 0;
@@ -73,8 +78,11 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** Returns the initial request, adjusted to resume after the events already delivered. */
   request(): proto.ReadRequest {
+    return this.hasStarted ? this.resumedRequest() : this.initialRequest;
+  }
+
+  private resumedRequest(): proto.ReadRequest {
     const { initialRequest: requested, lastId, endId, incarnation } = this;
-    if (!this.hasStarted) return requested;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
     const request = { ...requested, limit, incarnation, latest: requested.latest && !this.hasCurrentState };
     // Keep the original end. With a later end, a namespace that has changed in the meantime would be missing from the
@@ -164,14 +172,19 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         this.lastCounter = end;
         this.lastId = started.endId;
       }
-      const { confirmed, endId, incarnation } = started;
-      callBack(() => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
+      this.isConfirmed = started.confirmed;
+      if (this.options.onStarted !== undefined) this.reportStart();
     } else if (!this.initialRequest.tail && end < this.endCounter) {
       throw new FlotillaError(
         'NOT_READY',
         `${address} is behind: it has ${end} events, but the read ends at ${this.endCounter}`,
       );
     }
+  }
+
+  private reportStart(): void {
+    const { isConfirmed: confirmed, endId, incarnation } = this;
+    callBack(() => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
   }
 
   afterFailure({ code }: FlotillaError): RetryOverride | 'at once' {
@@ -214,7 +227,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** The events are in read order, so if the first and the last are in range, all are. */
   private isWholeWanted(events: readonly Event[]): boolean {
-    const [first] = events;
+    const first = events[0];
     const last = events.at(-1);
     if (first === undefined || last === undefined) return true;
     return this.isWanted(first) && this.isWanted(last) && events.length <= this.remaining;

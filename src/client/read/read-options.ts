@@ -101,6 +101,7 @@ export interface ReadStarted {
 }
 
 const CONSISTENCIES = {
+  default: proto.Consistency.UNSPECIFIED,
   confirmed: proto.Consistency.CONFIRMED,
   local: proto.Consistency.LOCAL,
 } as const;
@@ -114,29 +115,52 @@ export function requestOf(stream: string, options: ReadOptions): proto.ReadReque
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol, 0 means no limit, so `until: 0` is sent as 1, which also matches nothing.
   const until = timeOf(options.until, 'until');
+  filter.where = filter.where.map((term) => portableTerm(term, 'where'));
+  const request = requestForAll(stream, filter, consistency);
+  request.channel = channel ?? '';
+  request.startAfter = idOf(options.startAfter, 'startAfter');
+  request.startAt = idOf(options.startAt, 'startAt');
+  request.endBefore = idOf(options.endBefore, 'endBefore');
+  request.endAt = idOf(options.endAt, 'endAt');
+  request.sinceMs = timeOf(options.since, 'since') ?? 0;
+  request.untilMs = until === undefined ? 0 : Math.max(1, until);
+  request.backwards = options.backwards === true;
+  request.limit = countOf(options.limit, 'limit');
+  request.last = countOf(options.last, 'last');
+  request.latest = options.latest === true;
+  request.tail = options.tail === true;
+  request.fromNow = options.fromNow === true;
+  request.nonDurable = options.nonDurable === true;
+  request.checkpoints = request.tail;
+  return request;
+}
+
+/** Builds the request for all stored events that match a valid filter. */
+export function requestForAll(
+  stream: string,
+  filter: proto.Filter,
+  consistency: ReadOptions['consistency'],
+): proto.ReadRequest {
   return {
     stream,
     glob: '',
-    filter:
-      filter.where.length === 0
-        ? filter
-        : { ...filter, where: filter.where.map((term) => portableTerm(term, 'where')) },
-    channel: channel ?? '',
-    startAfter: idOf(options.startAfter, 'startAfter'),
-    startAt: idOf(options.startAt, 'startAt'),
-    endBefore: idOf(options.endBefore, 'endBefore'),
-    endAt: idOf(options.endAt, 'endAt'),
-    sinceMs: timeOf(options.since, 'since') ?? 0,
-    untilMs: until === undefined ? 0 : Math.max(1, until),
-    backwards: options.backwards === true,
-    limit: countOf(options.limit, 'limit'),
-    last: countOf(options.last, 'last'),
-    latest: options.latest === true,
-    tail: options.tail === true,
-    fromNow: options.fromNow === true,
-    nonDurable: options.nonDurable === true,
-    consistency: consistency === undefined ? proto.Consistency.UNSPECIFIED : CONSISTENCIES[consistency],
-    checkpoints: options.tail === true,
+    filter,
+    channel: '',
+    startAfter: '',
+    startAt: '',
+    endBefore: '',
+    endAt: '',
+    sinceMs: 0,
+    untilMs: 0,
+    backwards: false,
+    limit: 0,
+    last: 0,
+    latest: false,
+    tail: false,
+    fromNow: false,
+    nonDurable: false,
+    consistency: CONSISTENCIES[consistency ?? 'default'],
+    checkpoints: false,
     packed: true,
     incarnation: '',
     snapshotKey: '',

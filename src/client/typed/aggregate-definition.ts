@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
+import { compileFilter, filterToProto } from '../../wire/index.js';
 import { AGGREGATE_KINDS, type AggregateOptions, type Model } from '../aggregates/model.js';
-import type { AggregateScope } from '../aggregates/scope.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { EventCatalog } from './event-catalog.js';
@@ -83,6 +83,9 @@ export class AggregateDefinition<Key extends string, State> {
   private readonly template: NamespaceTemplate | undefined;
   /** The kinds of event that have a handler. */
   private readonly form: EventCatalog;
+  /** A definition that is a bare schema rejects values that need escaping, so its rule applies to all. */
+  private readonly strictest: EventKind | undefined;
+  private hasValidQuery = false;
 
   /** @internal */
   constructor(events: EventCatalog, scope: EntityScope, given: unknown) {
@@ -99,14 +102,20 @@ export class AggregateDefinition<Key extends string, State> {
     this.initial = rules.initial;
     this.rules = rules;
     this.form = new EventCatalog(kinds, events.isStrict);
+    this.strictest = kinds.find(({ isBare }) => isBare) ?? kinds[0];
   }
 
   /** @internal */
   modelOf(given: unknown): Model<State, TypedEvent> {
     const { initial, evolve: handlers, history, snapshot, unknownEvents } = this.rules;
-    const params = Object.fromEntries(this.keys.map((key) => [key, parameterValue(given, key)]));
+    const { template } = this;
+    const { of, checkedFilter } =
+      template === undefined
+        ? this.queryOf(given)
+        : { of: template.fill((name) => this.strictest?.componentOf(given, name) ?? ''), checkedFilter: undefined };
     return {
-      of: this.scopeOf(params),
+      of,
+      checkedFilter,
       form: this.form,
       initial: initial(),
       evolve: (state, event) => handlers[event.template]?.(state, event) as State,
@@ -121,9 +130,11 @@ export class AggregateDefinition<Key extends string, State> {
    * gives it to another event of the batch.
    */
   private checkTagged(events: readonly NewEvent[]): void {
-    const kinds = events.map(({ namespace }) => this.form.kindAt(namespace));
     for (const name of this.keys) {
-      const tagged = new Set(kinds.filter((_, at) => events[at]?.tags?.some((tag) => tag.startsWith(`${name}:`))));
+      const hasTag = events.map(({ tags }) => tags?.some((tag) => tag.startsWith(`${name}:`)) === true);
+      if (!hasTag.includes(false)) continue;
+      const kinds = events.map(({ namespace }) => this.form.kindAt(namespace));
+      const tagged = new Set(kinds.filter((_, at) => hasTag[at]));
       for (const [at, event] of events.entries()) {
         const kind = kinds[at];
         if (kind === undefined || tagged.has(kind)) continue;
@@ -137,14 +148,14 @@ export class AggregateDefinition<Key extends string, State> {
     }
   }
 
-  private scopeOf(params: Readonly<Record<string, string>>): AggregateScope {
-    const { kinds } = this.form;
-    // A definition that is a bare schema rejects values that need escaping, so if there is one, its rule applies to
-    // all.
-    const strictest = kinds.find(({ isBare }) => isBare) ?? kinds[0];
-    if (this.template !== undefined) return this.template.fill((name) => strictest?.componentOf(params, name) ?? '');
-    const tags = Object.entries(params).map(([name, value]) => checkedTagOf(name, value, `params.${name}`));
-    return { anyOf: [{ glob: kinds.map(({ template }) => template.glob), tags }] };
+  private queryOf(params: unknown): Pick<Model<State, TypedEvent>, 'of' | 'checkedFilter'> {
+    const tags = this.keys.map((name) => checkedTagOf(name, parameterValue(params, name), `params.${name}`));
+    const globs = this.form.kinds.map(({ template }) => template.glob);
+    const checkedFilter = filterToProto({ anyOf: [{ globs, tags }] });
+    // The queries of one definition differ only in their tags, which were checked above.
+    if (!this.hasValidQuery) compileFilter(checkedFilter);
+    this.hasValidQuery = true;
+    return { of: { anyOf: [{ glob: globs, tags }] }, checkedFilter };
   }
 }
 

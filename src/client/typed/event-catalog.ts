@@ -13,6 +13,11 @@ import { versionOf } from './versions.js';
 /** The number of templates that an error message lists. */
 const LISTED_TEMPLATES = 8;
 
+interface Match {
+  readonly kind: EventKind;
+  readonly params: Record<string, string>;
+}
+
 /** Finds the kind of an event, and converts events with it. */
 export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   readonly kinds: readonly EventKind[];
@@ -50,7 +55,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   }
 
   kindAt(namespace: string): EventKind | undefined {
-    return this.find(namespace)?.[0];
+    return this.find(namespace)?.kind;
   }
 
   plainTerms<Options>(options: Options): Options {
@@ -77,11 +82,12 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   }
 
   decode(event: Event): TypedEvent {
-    const [kind, params = {}] = this.find(event.namespace) ?? [];
-    if (kind === undefined) {
+    const match = this.find(event.namespace);
+    if (match === undefined) {
       const reason = this.isStrict ? 'UNKNOWN_DEFINITION' : undefined;
       throw unexpected(event, `namespace: ${this.undefinedMessage(event.namespace)}`, { reason });
     }
+    const { kind, params } = match;
     const { metadata } = event;
     if (kind.versions.isTooNew(metadata)) {
       const { current } = kind.versions;
@@ -104,14 +110,9 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
     return this.find(event.namespace) !== undefined;
   }
 
-  private find(namespace: string): [EventKind, Record<string, string>] | undefined {
-    const components = namespace.split('/');
-    for (const ending of [components.at(-1) ?? '', '*'])
-      for (const kind of this.byEnding.get(ending) ?? []) {
-        const params = kind.match(components);
-        if (params !== undefined) return [kind, params];
-      }
-    return undefined;
+  private find(namespace: string): Match | undefined {
+    const ending = namespace.slice(namespace.lastIndexOf('/') + 1);
+    return matchAmong(this.byEnding.get(ending), namespace) ?? matchAmong(this.byEnding.get('*'), namespace);
   }
 
   /** Builds the error message for an undefined namespace. Templates with the same first component are listed first. */
@@ -122,6 +123,14 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
     const more = templates.length > LISTED_TEMPLATES ? ` and ${templates.length - LISTED_TEMPLATES} more` : '';
     return `${excerpt(name)} does not match any of ${templates.slice(0, LISTED_TEMPLATES).join(', ')}${more}`;
   }
+}
+
+function matchAmong(kinds: readonly EventKind[] | undefined, namespace: string): Match | undefined {
+  for (const kind of kinds ?? []) {
+    const params = kind.match(namespace);
+    if (params !== undefined) return { kind, params };
+  }
+  return undefined;
 }
 
 function unexpected(

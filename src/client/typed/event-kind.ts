@@ -124,10 +124,10 @@ export class EventKind {
     return this.tags !== undefined;
   }
 
-  /** The parameters in a namespace's path components, or undefined if the template does not match. */
-  match(components: readonly string[]): Record<string, string> | undefined {
-    const params = this.template.match(components);
-    if (params !== undefined && !this.isBare)
+  /** The parameters in a namespace, or undefined if the template does not match. */
+  match(namespace: string): Record<string, string> | undefined {
+    const params = this.template.match(namespace);
+    if (params !== undefined && !this.isBare && namespace.includes('%'))
       for (const name of this.template.parameters) params[name] = unescapeParameter(params[name] ?? '');
     return params;
   }
@@ -168,7 +168,7 @@ export class EventKind {
   /** Throws if the data is invalid. `metadata` is that of the event, which decodes it on every access. */
   decode(event: Event, params: Record<string, string>, metadata: Metadata): TypedEvent {
     const { id, namespace, type, tags, parentId, timestamp, deliverAt } = event;
-    const { input, output: data } = this.dataOf(event, metadata);
+    const { input, output: data } = this.dataOf(receivedValueOf(event), metadata);
     const typed = {
       id,
       template: this.template.text,
@@ -184,7 +184,7 @@ export class EventKind {
     };
     const contentType = contentTypeOfCopy(data, event.contentType);
     if (contentType !== undefined) Object.assign(typed, { contentType });
-    if (metadata.size > Number(metadata.has(VERSION_KEY)) + Number(metadata.has(COMPATIBLE_KEY)))
+    if (metadata.size > 0 && metadata.size > Number(metadata.has(VERSION_KEY)) + Number(metadata.has(COMPATIBLE_KEY)))
       Object.assign(typed, { hasMetadata: true });
     if (changesAgain(this.schema, input, data, storedTypeOf({ contentType })))
       Object.assign(typed, { outputChecksum: checksumOf(data) });
@@ -194,20 +194,15 @@ export class EventKind {
   /** The names that the definition derives for an event, also those without a value. Undefined if it is invalid. */
   tagNamesOf(event: NewEvent): string[] | undefined {
     try {
-      const data = this.dataOf(event, event.metadata ?? new Map()).output;
-      return Object.keys(this.tags?.({ params: this.match(event.namespace.split('/')) ?? {}, data }) ?? {});
+      const data = this.dataOf(storedValueOf(event), event.metadata ?? new Map()).output;
+      return Object.keys(this.tags?.({ params: this.match(event.namespace) ?? {}, data }) ?? {});
     } catch {
       // An untyped client can append data that the definition does not accept.
       return undefined;
     }
   }
 
-  private dataOf(
-    { data, contentType }: Pick<NewEvent, 'data' | 'contentType'>,
-    metadata: Metadata,
-  ): { input: unknown; output: unknown } {
-    const isEmpty = data.byteLength === 0 && contentType === undefined;
-    const stored = isEmpty ? undefined : decodePayload(data, contentType ?? JSON_TYPE);
+  private dataOf(stored: unknown, metadata: Metadata): { input: unknown; output: unknown } {
     return this.versions.upgrade(stored, metadata, (input) => ({ input, output: validate(this.schema, input) }));
   }
 
@@ -279,13 +274,30 @@ export class EventKind {
     let tags = given;
     if (this.tags !== undefined) {
       if (given !== undefined) checkTexts(given, `${field}.tags`);
-      const values = this.tags({ params: this.match(input.namespace.split('/')) ?? {}, data: dataOf() });
+      const values = this.tags({ params: this.match(input.namespace) ?? {}, data: dataOf() });
       tags = [...new Set([...(given ?? []), ...tagsOf(values, `${this.template.text}.tags`)])];
     }
     const event = Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
     for (const key of ORIGIN_KEYS) if (key in event) Reflect.set(event, key, undefined);
     return event;
   }
+}
+
+function storedValueOf({ data, contentType }: Pick<NewEvent, 'data' | 'contentType'>): unknown {
+  return data.byteLength === 0 && contentType === undefined ? undefined : decodePayload(data, contentType ?? JSON_TYPE);
+}
+
+/** Like {@link storedValueOf}, but parses JSON directly from the received message. */
+function receivedValueOf(event: Event): unknown {
+  if (event.contentType !== JSON_TYPE) return storedValueOf(event);
+  try {
+    const text = event.text();
+    // The replacement character may stand for invalid bytes, which the strict decoder rejects.
+    if (!text.includes('\uFFFD')) return JSON.parse(text);
+  } catch {
+    // The strict decoder accepts a byte order mark, and describes any other problem.
+  }
+  return storedValueOf(event);
 }
 
 function storedTypeOf(input: Omit<Input, 'namespace'>): string {

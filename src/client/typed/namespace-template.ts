@@ -79,7 +79,10 @@ type Part = { readonly literal: string } | { readonly parameter: string };
 export class NamespaceTemplate {
   readonly text: string;
   readonly parameters: readonly string[];
+  /** The glob that matches the template's namespaces. */
+  readonly glob: string;
   private readonly parts: readonly Part[];
+  private readonly pattern: RegExp;
 
   constructor(text: string) {
     this.text = text;
@@ -87,6 +90,8 @@ export class NamespaceTemplate {
     const names = this.parts.flatMap((part) => ('parameter' in part ? [part.parameter] : []));
     if (new Set(names).size < names.length) throw invalidTemplate(text, 'a parameter appears twice');
     this.parameters = names;
+    this.glob = this.fill(() => '*');
+    this.pattern = new RegExp(`^${this.parts.map(patternOf).join('/')}$`);
   }
 
   /** The template up to its first parameter, such as `/orders/{id}`. Undefined if it has no parameters. */
@@ -104,11 +109,6 @@ export class NamespaceTemplate {
     return this.parts.map((part) => ('parameter' in part ? componentOf(part.parameter) : part.literal)).join('/');
   }
 
-  /** The glob that matches the template's namespaces. */
-  get glob(): string {
-    return this.fill(() => '*');
-  }
-
   /** Whether any namespace matches both templates. */
   overlaps(other: NamespaceTemplate): boolean {
     if (this.parts.length !== other.parts.length) return false;
@@ -119,20 +119,19 @@ export class NamespaceTemplate {
     });
   }
 
-  /**
-   * Extracts the parameters from a namespace's path components. Returns undefined if it does not match. A parameter
-   * cannot be empty or start with a dot, because the template's glob would not match it.
-   */
-  match(namespace: readonly string[]): Record<string, string> | undefined {
-    if (namespace.length !== this.parts.length) return undefined;
+  /** Extracts the parameters from a namespace. Returns undefined if it does not match. */
+  match(namespace: string): Record<string, string> | undefined {
+    const values = this.pattern.exec(namespace);
+    if (values === null) return undefined;
     const parameters: Record<string, string> = {};
-    for (const [position, part] of this.parts.entries()) {
-      const text = namespace[position] ?? '';
-      if ('literal' in part ? part.literal !== text : text === '' || text.startsWith('.')) return undefined;
-      if ('parameter' in part) parameters[part.parameter] = text;
-    }
+    for (let at = 1; at < values.length; at++) parameters[this.parameters[at - 1] ?? ''] = values[at] ?? '';
     return parameters;
   }
+}
+
+/** A parameter cannot be empty or start with a dot, because the template's glob would not match it. */
+function patternOf(part: Part): string {
+  return 'parameter' in part ? '([^/.][^/]*)' : part.literal.replace(/[\\^$.+()|\]]/g, '\\$&');
 }
 
 /** The name in a path component such as `{id}`, or undefined if the component is not a parameter. */

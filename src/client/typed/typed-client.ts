@@ -5,7 +5,6 @@ import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from
 import type { AggregateOptions, Evolve, Model } from '../aggregates/model.js';
 import type { AggregateScope } from '../aggregates/scope.js';
 import { checkOptions } from '../arguments.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { EraseOptions, Erasure, ErasureSelector } from '../erasure.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
@@ -71,13 +70,17 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   private readonly target: CommandTarget<InputAt<Schemas>>;
 
   /** @internal Created by FlotillaClient. */
-  constructor(client: UntypedClient, context: ClientContext, events: EventDefinitions<Schemas, IsStrict>) {
+  constructor(
+    client: UntypedClient,
+    { producer, context }: CommandTarget<never>,
+    events: EventDefinitions<Schemas, IsStrict>,
+  ) {
     super(client, context);
     if (events?.catalog === undefined) throw invalidArgument('events: must be a result of defineEvents');
     this.event = events.event;
     this.events = events;
     this.catalog = events.catalog;
-    this.target = { client, context, form: events };
+    this.target = { producer, context, form: events };
   }
 
   /** Returns a typed client for another stream. Close it separately. See {@link FlotillaClient.forStream}. */

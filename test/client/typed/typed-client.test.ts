@@ -90,3 +90,24 @@ test('rejects invalid or ambiguous event definitions', () => {
   for (const [schemas, message] of cases)
     assert.throws(() => defineEvents(schemas as never), rejection('INVALID_ARGUMENT', message));
 });
+
+test('stored JSON may have a byte order mark or a replacement character, but no invalid bytes', async () => {
+  const client = clientOf((await cluster(1)).nodes);
+  const typed = client.typed(defineEvents({ '/texts': v.string() }));
+  const read = async (data: string | Uint8Array): Promise<string> => {
+    const { id } = await client.produce({ namespace: '/texts', data, contentType: 'application/json' });
+    return (await typed.get(id)).data;
+  };
+  assert.deepEqual([await read('\ufeff"a"'), await read('"\ufffd"')], ['a', '\ufffd']);
+  for (const data of [Uint8Array.of(0x22, 0xff, 0x22), '"a', ''])
+    await assert.rejects(read(data), rejection('UNEXPECTED_EVENT', /can't be read as application\/json/));
+});
+
+test('punctuation in a template matches only itself', () => {
+  const { catalog } = defineEvents({ '/a.b/(c|d)+/^$\\]/{id}': {} });
+  const names = ['/a.b/(c|d)+/^$\\]/7', '/aXb/(c|d)+/^$\\]/7', '/a.b/c/^$\\]/7', '/a.b/(c|d)+/^$\\]/.7'];
+  assert.deepEqual(
+    names.map((name) => catalog.kindAt(name)?.match(name)),
+    [{ id: '7' }, undefined, undefined, undefined],
+  );
+});

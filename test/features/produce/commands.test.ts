@@ -83,6 +83,17 @@ testBoth("a receipt's state and position are those of a load after the append", 
   assert.equal(receipt?.state.length, 9);
 });
 
+testBoth('a command reports an invalid or oversized scope, and other commands proceed', async (client) => {
+  const change = (glob: string[]) => client.aggregate({ glob }, 0, () => 0).change(() => [add('ann', 1)]);
+  const many = Array.from({ length: 17 }, (_, at) => `/accounts/${at}`);
+  await Promise.all([
+    assert.rejects(change(['/a/[']), { code: 'INVALID_ARGUMENT', message: /^glob: / }),
+    assert.rejects(change(many), { code: 'INVALID_ARGUMENT', message: /^conditions\[0\]\.globs: 17 patterns/ }),
+    account(client, 'bob').change(() => [add('bob', 2)]),
+  ]);
+  assert.deepEqual(await amounts(client), [2]);
+});
+
 testBoth('a command succeeds even if evolve fails on its events', async (client) => {
   const receipt = await account(client).change(() => [{ namespace: '/accounts/ann', data: '{' }]);
   assert.equal(receipt?.count, 1);
