@@ -6,6 +6,7 @@ import { type Benchmark, UsageError } from './harness/options.js';
 const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['throughput', () => import('./throughput.js')],
   ['postgres', () => import('./postgres/compare.js')],
+  ['service', () => import('./service/compare.js')],
   ['groups', () => import('./groups.js')],
   ['erasure', () => import('./erasure.js')],
   ['scaling', () => import('./scaling.js')],

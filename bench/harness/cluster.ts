@@ -20,6 +20,7 @@ export interface ClusterOptions {
   readonly port: number;
   readonly nodes?: number;
   readonly serverArguments?: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
   /** The text of a cluster key, and its CA certificate. */
   readonly key?: { readonly text: string; readonly ca: string };
 }
@@ -34,7 +35,7 @@ export interface Cluster extends AsyncDisposable {
 }
 
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
-  const { checkout, nodes: size = 3, serverArguments = [], key } = options;
+  const { checkout, nodes: size = 3, serverArguments = [], env = process.env, key } = options;
   const clientUrl = pathToFileURL(join(checkout, 'dist/src/client/index.js'));
   const built: { FlotillaClient: typeof FlotillaClient } = await import(clientUrl.href);
   const ports = times(size, (at) => options.port + at);
@@ -51,7 +52,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     const peers = hosts.toSpliced(at, 1).flatMap((host) => ['--peer-addr', host]);
     const args = [...shared, '-p', String(port), '--actor-id', String(at + 1), ...peers];
     const logFile = join(directory, `node-${at + 1}.log`);
-    return new NodeProcess({ args, logFile, httpPort: port + HTTP_OFFSET, ca: key?.ca });
+    return new NodeProcess({ args, env, logFile, httpPort: port + HTTP_OFFSET, ca: key?.ca });
   });
   const remove = (): void => {
     for (const node of nodes) node.signal('SIGKILL');

@@ -1,4 +1,4 @@
-/** Generates load: each caller waits for its call before it makes the next. */
+/** Generates load. */
 
 export type Operation = () => Promise<unknown>;
 export type IsOver = (elapsedMs: number, completed: number) => boolean;
@@ -12,6 +12,11 @@ export interface Repeated {
 
 export const times = <Item>(length: number, create: (at: number) => Item): Item[] =>
   Array.from({ length }, (_, at) => create(at));
+
+/** The time between two requests of independent users, which is exponentially distributed. */
+export function randomGapMs(perSecond: number, random = Math.random): number {
+  return (-1000 * Math.log(1 - random())) / perSecond;
+}
 
 /** Waits for at least one call, so that even a very short measurement has a result. */
 export function afterSeconds(seconds: number): IsOver {

@@ -4,12 +4,13 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { cpuTimeUs } from './cpu-time.js';
 
 const READY_TIMEOUT_MS = 120_000;
-const TICK_US = 10_000;
 
 interface NodeOptions {
   readonly args: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
   readonly logFile: string;
   readonly httpPort: number;
   /** The CA certificate of a secure cluster. */
@@ -24,6 +25,10 @@ export class NodeProcess {
   constructor(options: NodeOptions) {
     this.options = options;
     this.child = this.spawn();
+  }
+
+  get pid(): number {
+    return Number(this.child.pid);
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -56,14 +61,8 @@ export class NodeProcess {
     return (await fetch(`http://127.0.0.1:${this.options.httpPort}/metrics`)).text();
   }
 
-  /** Includes threads that have exited. */
   cpuTimeUs(): number {
-    const stat = readFileSync(`/proc/${this.child.pid}/stat`, 'utf8');
-    const [user, system] = stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .split(' ')
-      .slice(11, 13);
-    return (Number(user) + Number(system)) * TICK_US;
+    return cpuTimeUs(this.pid);
   }
 
   residentMiB(): number {
@@ -84,7 +83,7 @@ export class NodeProcess {
 
   private spawn(): ChildProcess {
     const log = openSync(this.options.logFile, 'a');
-    const child = spawn(process.execPath, this.options.args, { stdio: ['ignore', log, log] });
+    const child = spawn(process.execPath, this.options.args, { env: this.options.env, stdio: ['ignore', log, log] });
     closeSync(log);
     return child;
   }

@@ -23,10 +23,10 @@ import {
 import { drawChart } from './chart.js';
 import { startFlotilla } from './flotilla-store.js';
 import { startPostgres } from './postgres-store.js';
-import { BATCH_EVENTS, type Figures, Run, type Sizes } from './scenarios.js';
+import { BATCH_EVENTS, Run, type Sizes } from './scenarios.js';
+import { cell, figure, namesIn, postgresBin, printRatios, type Round, ratio, SIDES, type Side } from './sides.js';
 import type { Store } from './store.js';
 
-const SIDES = ['flotilla', 'postgres'] as const;
 const OPTIONS = {
   scenarios: choices('what to measure', ['standard', 'writer', 'tags', 'large'], ['standard', 'writer', 'tags']),
   only: choice('measure one store', SIDES),
@@ -38,9 +38,6 @@ const OPTIONS = {
   pause: seconds('seconds to wait after the import', 3),
   chart: path('an SVG file for a chart of the ratios'),
 };
-
-type Side = (typeof SIDES)[number];
-type Round = Record<Side, Figures>;
 
 /** Maps a figure to the baseline figure of the same round that it is also compared with. */
 const BASELINES: Readonly<Record<string, string>> = {
@@ -60,9 +57,7 @@ export const benchmark = defineBenchmark('Loads and commands against the Postgre
 async function compare(settings: Settings<typeof OPTIONS>): Promise<void> {
   const { scenarios, only, chart } = settings;
   const sides = SIDES.filter((side) => side === (only ?? side));
-  const bin = process.env['POSTGRES_BIN'] ?? '';
-  if (bin === '' && sides.includes('postgres'))
-    throw new UsageError("POSTGRES_BIN: set it to the directory of PostgreSQL's programs, or use --only flotilla");
+  const bin = postgresBin(sides);
   if (chart !== undefined && (sides.length < 2 || !scenarios.includes('standard')))
     throw new UsageError('--chart: needs the standard scenario on both stores');
   const sizes: Sizes = { ...settings, warmUpSeconds: settings.warmUp, pauseSeconds: settings.pause };
@@ -83,30 +78,17 @@ async function compare(settings: Settings<typeof OPTIONS>): Promise<void> {
       }
     }
   }
-  printTables(rounds);
+  printRatios(rounds);
+  printBaselines(rounds);
   if (chart !== undefined)
-    await drawChart(chart, (name) =>
-      median(rounds.map(({ flotilla, postgres }) => (flotilla[name] ?? Number.NaN) / (postgres[name] ?? Number.NaN))),
-    );
+    await drawChart(chart, (name) => median(rounds.map(ratio(figure('flotilla', name), figure('postgres', name)))));
 }
 
-function printTables(rounds: readonly Round[]): void {
-  const cell = (of: (round: Round) => number): string => {
-    const value = median(rounds.map(of));
-    return Number.isNaN(value) ? '' : value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
-  };
-  const figure = (side: Side, name: string) => (round: Round) => round[side][name] ?? Number.NaN;
-  const ratio = (top: (round: Round) => number, bottom: typeof top): string =>
-    cell((round) => top(round) / bottom(round));
-  const names = new Set(rounds.flatMap(({ flotilla, postgres }) => Object.keys({ ...flotilla, ...postgres })));
-  console.log('\n| Measurement | Flotilla | PostgreSQL | Ratio |\n|---|---|---|---|');
-  for (const name of names) {
-    const [ours, theirs] = [figure('flotilla', name), figure('postgres', name)];
-    console.log(`| ${name} | ${cell(ours)} | ${cell(theirs)} | ${ratio(ours, theirs)} |`);
-  }
+function printBaselines(rounds: readonly Round[]): void {
+  const names = namesIn(rounds);
   console.log('\n| Measurement | Relative to | Flotilla | PostgreSQL |\n|---|---|---|---|');
   for (const [name, baseline] of Object.entries(BASELINES)) {
-    const relative = (side: Side): string => ratio(figure(side, name), figure(side, baseline));
+    const relative = (side: Side): string => cell(rounds, ratio(figure(side, name), figure(side, baseline)));
     if (names.has(name) && names.has(baseline))
       console.log(`| ${name} | ${baseline} | ${relative('flotilla')} | ${relative('postgres')} |`);
   }

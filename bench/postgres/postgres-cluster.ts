@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, chownSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { cpuTimeWithChildrenUs } from '../harness/cpu-time.js';
 
 const REPLICAS = ['primary', 'standby1', 'standby2'] as const;
 
@@ -61,6 +62,11 @@ export class PostgresCluster {
 
   stop(mode: 'fast' | 'immediate'): void {
     for (const name of this.running.splice(0)) this.run('pg_ctl', 'stop', `--pgdata=${name}`, `--mode=${mode}`);
+  }
+
+  cpuTimeUs(): number {
+    const pidFiles = this.running.map((name) => readFileSync(join(this.directory, name, 'postmaster.pid'), 'utf8'));
+    return cpuTimeWithChildrenUs(pidFiles.map((text) => Number.parseInt(text, 10)));
   }
 
   remove(): void {

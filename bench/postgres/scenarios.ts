@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median, quantile } from '../harness/figures.js';
 import { afterSeconds, type Operation, repeat, repeatEach, times } from '../harness/load.js';
+import type { Figures } from './sides.js';
 import type { Row, Session, Store } from './store.js';
 
 export interface Sizes {
@@ -14,9 +15,6 @@ export interface Sizes {
   readonly warmUpSeconds: number;
   readonly pauseSeconds: number;
 }
-
-/** Measurements by name. Each name ends with its unit. */
-export type Figures = Record<string, number>;
 
 export const BATCH_EVENTS = 500;
 const AGGREGATE_EVENTS = 20;

@@ -33,12 +33,15 @@ function start(line: string, env = {}): CommandProcess {
   return new CommandProcess(process.execPath, `${script} ${line} --port ${port}`.split(' '), options);
 }
 
-async function rowsOf(line: string, env = {}): Promise<Row[]> {
+async function outputOf(line: string, env = {}): Promise<string> {
   const { code, stdout, stderr } = await start(line, env).result(TIMEOUT_MS);
   assert.equal(code, 0, `${stdout}${stderr}`);
   assert.deepEqual(leftovers(), []);
-  return stdout.split('\n').flatMap((text) => (text.startsWith('{') ? JSON.parse(text) : []));
+  return stdout;
 }
+
+const rowsIn = (output: string): Row[] => output.match(/^\{.*/gm)?.map((text) => JSON.parse(text)) ?? [];
+const rowsOf = async (line: string, env = {}): Promise<Row[]> => rowsIn(await outputOf(line, env));
 
 /** Asserts how many positive numbers each field has, over all rows. */
 function assertFigures(rows: Row[], expected: Record<string, number>): void {
@@ -51,9 +54,11 @@ function recordingCheckout(): { checkout: string; uses: () => string } {
   const checkout = mkdtempSync(join(folder, 'checkout-'));
   const record = (word: string) => `fs.appendFileSync(${JSON.stringify(join(checkout, 'uses'))}, '${word} ');`;
   const client = 'dist/src/client/index.js';
+  const bundle = 'dist/client.cjs';
   const files = {
     'package.json': '{ "type": "module" }',
-    'dist/client.cjs': '',
+    [bundle]: `const fs = require('fs'); ${record('bundle')}
+      module.exports = require(${JSON.stringify(join(ROOT, bundle))});`,
     'cli/flotilla.cjs': `const fs = require('fs'); ${record('server')} require(${JSON.stringify(COMMAND)});`,
     [client]: `import fs from 'fs'; ${record('client')} export * from ${JSON.stringify(join(ROOT, client))};`,
   };
@@ -85,6 +90,38 @@ const CHECKS: Record<string, () => Promise<void>> = {
         assert.ok(Number(value) > 0, `${store}, ${scenario}: ${name}`);
     assertFigures(rows, { 'commands/s': 2, 'loads by tag/s': 1, 'large: uncached loads/s': 2 });
     assert.equal(read(folder, 'chart.svg').match(/aria-roledescription="bar"/g)?.length, 11);
+  },
+
+  async service() {
+    const { checkout, uses } = recordingCheckout();
+    const sizes = '--rounds 1 --aggregates 100 --rates 20 --seconds 0.2 --warm-up 0.1 --pause 0.05';
+    const output = await outputOf(`service ${sizes} --checkout ${checkout}`, { POSTGRES_BIN: programFolder() });
+    const rows = rowsIn(output);
+    const loads = ['load', 'command', 'job', 'application'];
+    const measurements = loads.flatMap((load) => [`${load} 20`, `${load} unpaced`]);
+    assert.deepEqual(
+      rows.flatMap(({ store, load, rate }) => (store === undefined ? [] : `${store} ${load} ${rate}`)),
+      ['flotilla', 'postgres'].flatMap((store) => measurements.map((each) => `${store} ${each}`)),
+    );
+    assert.deepEqual(column(rows, 'counted'), loads);
+    assertFigures(rows, { perSecond: 16, p50Ms: 16, p99Ms: 16, handledP50Ms: 4, handledP99Ms: 4, messages: 4 });
+    const writes = rows.filter(({ counted }) => counted !== 'load');
+    assertFigures(writes, { entries: 3, syncs: 3 });
+    const unpaced = rows.filter(({ rate }) => rate === 'unpaced');
+    for (const name of ['serverCpuUs', 'clientCpuUs']) {
+      const stores = column(
+        unpaced.filter((row) => Number(row[name]) > 0),
+        'store',
+      );
+      assert.deepEqual([...new Set(stores)], ['flotilla', 'postgres'], name);
+    }
+    const [ours, theirs] = column(
+      unpaced.filter(({ load }) => load === 'job'),
+      'perSecond',
+    );
+    const ratio = /^\| job: requests\/s .* (\S+) \|$/m.exec(output)?.[1];
+    assert.ok(Math.abs(Number(ours) / Number(theirs) / Number(ratio) - 1) < 0.02, output);
+    assert.match(uses(), /^client(( server){3}( bundle){5}){2}$/);
   },
 
   async groups() {

@@ -1,0 +1,57 @@
+/** What the service needs from a store, and the data that it keeps there. */
+import type { Side } from '../postgres/sides.js';
+
+export const AGGREGATE_EVENTS = 20;
+export const BATCH_EVENTS = 500;
+/** The number of projections in the `application` load, and also of consumer groups. */
+export const SUBSCRIPTIONS = 5;
+
+export interface Address {
+  readonly side: Side;
+  /** The servers to connect to, as `host:port`. */
+  readonly hosts: readonly string[];
+  readonly checkout: string;
+}
+
+export interface Deposit {
+  /** The value of `nowMs` when it was created. */
+  readonly at: number;
+  readonly amount: number;
+}
+
+export interface Job extends Deposit {
+  /** The value of `nowMs` when its request was due. */
+  readonly due: number;
+}
+
+/** One process's connection to a store. It lasts until the process exits. */
+export interface Backend {
+  createSchema?(): Promise<void>;
+  /** Appends one event to each account, without a condition. `version` is its zero-based position there. */
+  fill(accounts: readonly string[], version: number): Promise<unknown>;
+  /** Brings the store into its steady state after the import. */
+  settle(pauseSeconds: number): Promise<unknown>;
+  /** Resolves with the balance. */
+  load(account: string): Promise<number>;
+  /** Loads an account and appends one event, retrying if the account has changed in between. */
+  command(account: string): Promise<unknown>;
+  enqueue(job: Job): Promise<unknown>;
+  startWorker(handler: (job: Job) => void): Promise<void>;
+  /** Starts a projection and a consumer group. Both call `handler` for each later event of any account. */
+  subscribe(name: string, handler: (deposit: Deposit) => void): Promise<void>;
+}
+
+/** Unlike `performance.now`, this clock has the same origin in every process. */
+export const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
+
+export const token = (): string => Math.random().toString(36).slice(2, 12).padEnd(10, '0');
+
+/** Scrambles the names, so that their sort order is unrelated to their position in the log. */
+export function accountAt(number: number): string {
+  return `/accounts/${(Math.imul(number + 1, 0x9e3779b1) >>> 0).toString(16)}`;
+}
+
+/** About 128 bytes as JSON. */
+export function deposit(): Deposit & Readonly<Record<string, unknown>> {
+  return { at: nowMs(), amount: 1, currency: 'EUR', channel: 'web', reference: token(), user: token() + token() };
+}

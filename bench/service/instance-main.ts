@@ -1,0 +1,81 @@
+/** The program of one instance of the service. It runs the steps that `Instance` asks for. */
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterSeconds, randomGapMs, repeat, times } from '../harness/load.js';
+import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, deposit, nowMs } from './backend.js';
+
+export interface InstanceOptions {
+  readonly address: Address;
+  readonly aggregates: number;
+}
+
+export type Steps = typeof steps;
+type RequestName = keyof typeof requests;
+
+const IN_FLIGHT = 2;
+/** A timer can be this late in an idle process, which is not the store's fault. */
+const TIMER_SLACK_MS = 2;
+
+// tsx turns source maps on, which makes stack traces slower than in an application.
+process.setSourceMapsEnabled(false);
+process.on('disconnect', () => process.exit());
+
+const { address, aggregates }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
+const driver = address.side === 'flotilla' ? import('./flotilla-backend.js') : import('./postgres-backend.js');
+const backend = (await driver).connect(address);
+/** The latencies of requests, and the delays from the creation of an event to each of its handlers. */
+const samplesMs: Record<'latencies' | 'delays', number[]> = { latencies: [], delays: [] };
+
+const anyAccount = (): string => accountAt(Math.floor(Math.random() * aggregates));
+const finish = (dueMs: number): void => void samplesMs.latencies.push(nowMs() - dueMs);
+
+const requests = {
+  async load(dueMs: number): Promise<void> {
+    assert.ok((await backend.load(anyAccount())) >= AGGREGATE_EVENTS, 'a load missed events');
+    finish(dueMs);
+  },
+  async command(dueMs: number): Promise<void> {
+    await backend.command(anyAccount());
+    finish(dueMs);
+  },
+  job: (dueMs: number): Promise<unknown> => backend.enqueue({ due: dueMs, ...deposit() }),
+};
+
+const steps = {
+  async fill(pauseSeconds: number): Promise<void> {
+    await backend.createSchema?.();
+    const accounts = times(aggregates, accountAt);
+    for (let version = 0; version < AGGREGATE_EVENTS; version++)
+      for (let first = 0; first < aggregates; first += BATCH_EVENTS)
+        await backend.fill(accounts.slice(first, first + BATCH_EVENTS), version);
+    await backend.settle(pauseSeconds);
+  },
+
+  startWorker: () => backend.startWorker(({ due }) => finish(due)),
+
+  subscribe: (name: string) => backend.subscribe(name, ({ at }) => void samplesMs.delays.push(nowMs() - at)),
+
+  /** Sends requests at random times, without waiting for earlier ones. Resolves with their number. */
+  async sendAtRate(request: RequestName, seconds: number, perSecond: number): Promise<number> {
+    const sent: Promise<unknown>[] = [];
+    const endMs = nowMs() + 1000 * seconds;
+    for (let dueMs = nowMs(); dueMs < endMs; dueMs += randomGapMs(perSecond)) {
+      const waitMs = dueMs - nowMs();
+      if (waitMs > 0) await sleep(waitMs);
+      sent.push(requests[request](Math.min(nowMs(), dueMs + TIMER_SLACK_MS)));
+    }
+    return (await Promise.all(sent)).length;
+  },
+
+  /** Sends a request whenever an earlier one is answered. Resolves with their number. */
+  async sendUnpaced(request: RequestName, seconds: number): Promise<number> {
+    return (await repeat(() => requests[request](nowMs()), IN_FLIGHT, afterSeconds(seconds))).completed;
+  },
+
+  take: (kind: keyof typeof samplesMs): number[] => samplesMs[kind].splice(0),
+};
+
+process.on('message', async ({ step, args }: { step: keyof Steps; args: unknown[] }) => {
+  process.send?.({ result: await Reflect.apply(steps[step], steps, args) });
+});
+process.send?.({});
