@@ -28,7 +28,7 @@ export function asciiBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) {
     const unit = text.charCodeAt(at);
-    assert(unit < 0x80, `not ASCII: ${unit}`);
+    assert(unit < 0x80, 'the text is not ASCII');
     bytes[at] = unit;
   }
   return bytes;
@@ -38,7 +38,8 @@ export function asciiBytes(text: string): Uint8Array {
 export function asciiText(bytes: Uint8Array): string {
   let text = '';
   for (let from = 0; from < bytes.length; from += ASCII_CHUNK)
-    text += String.fromCharCode(...bytes.subarray(from, from + ASCII_CHUNK));
+    // Spreading a typed array would run its iterator, which is several times slower.
+    text += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(from, from + ASCII_CHUNK));
   return text;
 }
 

@@ -14,6 +14,11 @@ export const CONSUMER_LIMITS = {
   consumerNameLength: 100,
   /** The jobs in one listing, and the ids in one request to retry or park. */
   listedJobs: 1000,
+  /** A deferred acknowledgement joins the first append after the minimum, and is written alone after the maximum. */
+  acknowledgementDelayMsMin: 25,
+  acknowledgementDelayMsMax: 150,
+  /** How long a leadership transfer or a shutdown waits for deferred progress to be committed. */
+  progressFlushMs: 250,
   /** A consumer that tracks leases enforces the ack timeout itself. The leader waits this much longer. */
   leaseGraceMs: 500,
   /** How long an API request, a metrics scrape and retention, respectively, wait for events to be counted. */

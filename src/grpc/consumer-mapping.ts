@@ -25,12 +25,13 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
         `settlement.answers: exceeds the limit of ${LIMITS.groupMemberEvents} deliveries per consumer`,
       );
     const ids = consecutive(deliveryId, 1 + more);
-    if (outcome.$case === 'done') acknowledged.push(...ids);
+    if (outcome.$case === 'done' || outcome.$case === 'handled') acknowledged.push(...ids);
     else if (outcome.$case === 'extend') extended.push(...ids);
     else if (outcome.$case === 'hold') held.push(...ids);
     else refused.push(...ids.map((id) => nackFromProto(id, outcome)));
   }
-  return { acknowledged, extended: extended.concat(held), held, refused };
+  const isDeferrable = answers.length > 0 && answers.every(({ outcome }) => outcome?.$case === 'handled');
+  return { acknowledged, extended: extended.concat(held), held, refused, ...(isDeferrable && { isDeferrable }) };
 }
 
 function nackFromProto(
@@ -76,5 +77,5 @@ function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Set
 
 /** Builds any response except `joined`. */
 export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
-  return { response, incarnation: '', tracksLeases: false, followsChanges: false };
+  return { response, incarnation: '', tracksLeases: false, followsChanges: false, defersCommits: false };
 }

@@ -189,6 +189,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
   if (answer.kind === 'expired') return responseOf({ $case: 'expired', value: { deliveryIds: [...answer.ids] } });
   if (answer.kind === 'changed') return responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs });
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
-  const { group, incarnation, tracksLeases = false, followsChanges = false } = answer;
-  return { response: { $case: 'joined', value: groupToProto(group) }, incarnation, tracksLeases, followsChanges };
+  const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;
+  const response = { $case: 'joined', value: groupToProto(group) } as const;
+  return { response, incarnation, tracksLeases, followsChanges, defersCommits };
 }

@@ -471,7 +471,7 @@ export const OPERATIONS = {
     permission: 'consume',
     scoped: true,
     runsOn: 'stream-leader',
-    confirmsLeadership: true,
+    // The handler confirms the leadership, unless a commit does.
     effect: 'idempotent',
     requires: [FEATURES.projections],
   },

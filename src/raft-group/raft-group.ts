@@ -32,6 +32,8 @@ export interface GroupListener {
   turned?(): void;
   /** Called on the leader after the nodes' clocks were compared. */
   clocksCompared?(): void;
+  /** @internal Called before a leadership transfer, which waits for the returned promise. It must resolve soon. */
+  yielding?(): Promise<unknown> | undefined;
   /** Called when this replica stops. */
   stopped?(): void;
 }
@@ -374,6 +376,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
   async transferLeadership(timeoutMs: number, to?: ActorId): Promise<boolean> {
     const { core, clock, inbox } = this.parts;
+    const preparing = this.listeners.flatMap((listener) => listener.yielding?.() ?? []);
+    if (preparing.length > 0) await Promise.all(preparing);
     if (this.stopped || !core.transferLeadership(to, clock.nowMs())) return false;
     const over = this.parts.roles.changed();
     inbox.post();

@@ -12,6 +12,7 @@ import {
 } from '../machine/stream/index.js';
 import { FEATURES } from '../operations/index.js';
 import { compileStoredFilter } from '../wire/index.js';
+import type { CheckpointCommitter } from './checkpoint-committer.js';
 import { type CountedLog, scanToCount } from './consumers/tally.js';
 import type { EventIndex } from './event-index/index.js';
 import type { Projections } from './projections.js';
@@ -64,13 +65,26 @@ export class ProjectionMonitor {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'>;
   private readonly log: CountedLog;
   private readonly projections: Projections;
+  private readonly checkpoints: CheckpointCommitter;
   private readonly observed = new Map<string, Observed>();
 
-  constructor(options: ProjectionMonitor['options'], index: EventIndex, projections: Projections) {
+  constructor(
+    options: ProjectionMonitor['options'],
+    index: EventIndex,
+    projections: Projections,
+    checkpoints: CheckpointCommitter,
+  ) {
     const { group, budget } = options;
     this.options = options;
     this.log = { group, index, slices: budget.slices, countingReads: budget.countingReads };
     this.projections = projections;
+    this.checkpoints = checkpoints;
+  }
+
+  /** @internal Commits a deferred checkpoint. Call this before reporting it or basing a change on it. */
+  catchUp(projection: Projection): Promise<void> {
+    const end = this.options.group.state.machine.nextCounter - 1;
+    return this.checkpoints.catchUp(projection, async (now) => (await this.search(now)).through < end);
   }
 
   isMismatched({ incarnation, failure }: Projection): boolean {
@@ -157,6 +171,9 @@ export class ProjectionMonitor {
    */
   async recordIdle(firstKept: number): Promise<void> {
     if (!this.options.activeVersion.has(FEATURES.projectionTracking)) return;
+    const { projections } = this.options.group.state.machine;
+    const behind = projections.filter(({ checkpoint }) => checkpointCounter(checkpoint) < firstKept - 1);
+    if (behind.length > 0) await Promise.all(behind.map((projection) => this.catchUp(projection)));
     const note = async (projection: Projection): Promise<void> => {
       const { name, epoch, checkpoint, idle } = projection;
       const position = checkpointCounter(checkpoint);

@@ -1,4 +1,4 @@
-import { LIMITS, type LogIndex } from '../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import { type Projection, type ProjectionChange, projectionCommand, projectionNamed } from '../machine/stream/index.js';
 import type { StreamOptions } from './stream-group.js';
 
@@ -35,6 +35,15 @@ export class Projections {
 
   get(name: string): Projection | undefined {
     return projectionNamed(this.options.group.state.machine.projections, name);
+  }
+
+  /** @internal Resolves only if no record up to the committed `index` has ended an epoch. Works on any replica. */
+  async requireEpoch(epoch: number, index: LogIndex): Promise<void> {
+    const { state } = this.options.group;
+    if (state.appliedIndex < index) await state.reached(index);
+    // An epoch is a log index, so it identifies its projection.
+    if (index < epoch || state.machine.projections.some((each) => each.epoch === epoch)) return;
+    throw new FlotillaError('CONDITION_FAILED', `fence.epoch: ${epoch} has ended; acquire the projection again`);
   }
 
   /**

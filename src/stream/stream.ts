@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlices } from '../async/index.js';
+import { runSliced, type TimeSlices, withTimeout } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import {
   DEAD_LETTERS_FLAG,
@@ -45,11 +45,13 @@ import {
   packBody,
 } from '../wire/index.js';
 import { AggregateSnapshots } from './aggregate-snapshots.js';
+import { CheckpointCommitter } from './checkpoint-committer.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
+import { DeferredProgress } from './deferred-progress.js';
 import type { Descendant } from './descendant-search.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
 import { Eraser } from './erasure/eraser.js';
@@ -100,6 +102,9 @@ export class Stream {
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
+  /** @internal */
+  readonly checkpoints: CheckpointCommitter;
+  private readonly deferred: DeferredProgress;
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   /** @internal */
@@ -134,13 +139,15 @@ export class Stream {
     this.events = new EventLookup(group, index);
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
     this.projections = new Projections(options);
-    this.projectionMonitor = new ProjectionMonitor(options, index, this.projections);
+    this.deferred = new DeferredProgress(clock);
+    const { projections, deferred } = this;
+    const append = this.settle.bind(this);
+    this.checkpoints = new CheckpointCommitter({ group, clock, projections, deferred, append });
+    this.projectionMonitor = new ProjectionMonitor(options, index, projections, this.checkpoints);
     this.conditions = new ConditionLookup({ group, index, events: this.events, slices });
     this.keys = new KeyLookup({ group, index, slices });
     this.checks = new EventChecks({ group, slices });
-    const consumers = new Consumers({ group, clock, budget, index, activeVersion }, (progress, batch) =>
-      this.settle(progress, batch),
-    );
+    const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();
@@ -180,11 +187,18 @@ export class Stream {
         const { appliedIndex, begin } = this.state;
         this.positions.record(arrivalMs(clock), appliedIndex);
         for (const part of parts) part.onTurn();
+        // The writes fail, which sends their callers to the new leader.
+        if (group.role !== 'leader') void this.deferred.flush();
         if (begin.firstCounter > firstCounter) streamObserver?.removed(begin.firstCounter - firstCounter);
         ({ firstCounter } = begin);
       },
       clocksCompared: () => logTime.check(),
+      yielding: () => {
+        const flushed = this.deferred.flush();
+        return flushed && withTimeout(LIMITS.progressFlushMs, flushed, clock);
+      },
       stopped: () => {
+        void this.deferred.flush();
         // Webhooks stop before their consumer groups, so that no webhook is restarted.
         for (const part of parts.toReversed()) part.stop?.();
       },
@@ -303,9 +317,11 @@ export class Stream {
       }
       const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
       try {
-        return await propose(
+        const proposed = propose(
           appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
         );
+        if (body.count > 0) this.deferred.onAppend();
+        return await proposed;
       } catch (error) {
         const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
         if (!isOutdated || tries === LIMITS.appendTries) throw error;

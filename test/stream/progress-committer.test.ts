@@ -2,10 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
 import { decodeProgress, type GroupProgress, type Progress } from '../../src/machine/stream/index.js';
+import { systemClock } from '../../src/raft-group/index.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { ProgressCommitter } from '../../src/stream/consumers/progress-committer.js';
+import { DeferredProgress } from '../../src/stream/deferred-progress.js';
 import { packBody } from '../../src/wire/index.js';
 import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
+
+const deferred = new DeferredProgress(systemClock);
 
 test('an event stays unsettled and holds the position back if its progress cannot be written', async () => {
   const written: GroupProgress[] = [];
@@ -15,7 +19,7 @@ test('an event stays unsettled and holds the position back if its progress canno
     written.push(decodeProgress(payload));
     return { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
   };
-  const keeper = new ProgressCommitter(groupAt(0), term(1), append);
+  const keeper = new ProgressCommitter(groupAt(0), term(1), append, deferred);
   const events = [1, 2, 3].map((each) => openEvent(each));
   const [first, second, third] = events;
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
@@ -43,7 +47,7 @@ test('an unsettled event holds the position back, however many later events are 
     written.push(decodeProgress(payload));
     return { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
   };
-  const keeper = new ProgressCommitter(groupAt(0), term(1), append);
+  const keeper = new ProgressCommitter(groupAt(0), term(1), append, deferred);
   const settle = (settled: readonly OpenEvent[]) =>
     keeper.commit({ settled, failed: [], acknowledged: settled.length, parked: 0 });
   const first = openEvent(1);
@@ -67,7 +71,7 @@ test('an unsettled event holds the position back, however many later events are 
 
 test('stops tracking events that are acknowledged with a batch, even if no position is written', async () => {
   const place = { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
-  const keeper = new ProgressCommitter(groupAt(0), term(1), async () => place);
+  const keeper = new ProgressCommitter(groupAt(0), term(1), async () => place, deferred);
   const batch = { body: packBody([{ namespace: '/a', data: new Uint8Array(0) }]) };
   for (let at = 1; at <= 100; at++) {
     const settled = [openEvent(at)];

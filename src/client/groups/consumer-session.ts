@@ -32,7 +32,7 @@ export interface ConsumerSessionEvents {
 export type Failures = ReadonlyMap<number, FlotillaError>;
 
 /** The settlement types that are batched per event loop turn, in the order in which they are sent. */
-const VERBS = ['hold', 'extend', 'done', 'release', 'decline'] as const;
+const VERBS = ['hold', 'extend', 'handled', 'done', 'release', 'decline'] as const;
 type Verb = (typeof VERBS)[number];
 
 interface Batch {
@@ -64,6 +64,8 @@ export class ConsumerSession {
   tracksLeases = false;
   /** False if the session involves a node older than 0.3.0, which has no `decline`. */
   followsChanges = false;
+  /** False if the session involves a node older than 0.4.0, which has no `handled`. */
+  private defersCommits = false;
   ackTimeoutMs = 0;
   private readonly context: ClientContext;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
@@ -252,6 +254,7 @@ export class ConsumerSession {
       this.tracksLeases = tracksLeases;
       this.ackTimeoutMs = ackTimeoutMs;
       this.followsChanges = followsChanges;
+      this.defersCommits = message.defersCommits;
       if (response.value.settings !== undefined) events.ordered(response.value.settings);
       events.joined(incarnation);
     } else if (response?.$case === 'settings') events.ordered(response.value);
@@ -319,6 +322,9 @@ export class ConsumerSession {
   }
 
   private outcomeOf(verb: Verb): proto.Answer['outcome'] {
+    // A stopping worker waits for its confirmations.
+    if (verb === 'handled')
+      return { $case: this.defersCommits && this.state === 'joined' ? verb : 'done', value: true };
     if (this.tracksLeases || verb === 'done') return { $case: verb, value: true };
     return verb === 'release' ? { $case: 'retry', value: { afterMs: 1, error: '' } } : { $case: 'extend', value: true };
   }

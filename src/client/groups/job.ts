@@ -64,10 +64,10 @@ export class Job implements DeliveryActions {
     return true;
   }
 
-  /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
+  /** Queues the automatic acknowledgement after a handler returns. The leader may defer its commit. */
   acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
     this.answer = 'sent';
-    return this.session.answer('done', this.delivered.id);
+    return this.session.answer('handled', this.delivered.id);
   }
 
   /** Repeated calls share one result. */

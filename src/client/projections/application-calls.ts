@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import { abortable, onAbort } from '../connection/signals.js';
+import { onAbort, STOPPED } from '../connection/signals.js';
 
 export async function callApplication<Result>(call: () => Result): Promise<Awaited<Result>> {
   try {
@@ -16,13 +16,15 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
  */
 export class ApplicationCalls {
   private readonly ended = new AbortController();
-  private readonly expired = new AbortController();
+  /** Ends the wait for each running callback. An abort listener per call would cost more than a small batch. */
+  private readonly running = new Set<(error: FlotillaError) => void>();
+  private isExpired = false;
   private timer: NodeJS.Timeout | undefined;
   private readonly unlinks: readonly (() => void)[];
 
   /** Aborting `lost` ends the epoch. Aborting `abandon` also stops waiting for a running callback. */
   constructor(lost: AbortSignal, abandon: AbortSignal) {
-    this.unlinks = [onAbort([lost], () => this.end(lost.reason)), onAbort([abandon], () => this.expired.abort())];
+    this.unlinks = [onAbort([lost], () => this.end(lost.reason)), onAbort([abandon], () => this.expire())];
   }
 
   /** The signal for the application. Its reason is why the epoch has ended. */
@@ -32,7 +34,7 @@ export class ApplicationCalls {
 
   end(reason: unknown, graceMs: number = LIMITS.projectionGraceMs): void {
     if (this.signal.aborted) return;
-    this.timer = setTimeout(() => this.expired.abort(), graceMs);
+    this.timer = setTimeout(() => this.expire(), graceMs);
     this.ended.abort(reason);
   }
 
@@ -55,10 +57,23 @@ export class ApplicationCalls {
     for (const unlink of this.unlinks) unlink();
     clearTimeout(this.timer);
     this.ended.abort(reason);
-    this.expired.abort();
+    this.expire();
   }
 
-  private async limited<Result>(call: () => Result): Promise<Awaited<Result>> {
-    return await abortable(Promise.resolve(call()), this.expired.signal, 'CANCELLED');
+  private limited<Result>(call: () => Result): Promise<Awaited<Result>> {
+    return new Promise((resolve, reject) => {
+      const result = Promise.resolve(call());
+      const forget = (): void => void this.running.delete(reject);
+      this.running.add(reject);
+      result.then(resolve, reject).then(forget, forget);
+      // A call that has already returned keeps its result.
+      if (this.isExpired) queueMicrotask(() => this.expire());
+    });
+  }
+
+  private expire(): void {
+    this.isExpired = true;
+    for (const reject of this.running) reject(new FlotillaError('CANCELLED', STOPPED));
+    this.running.clear();
   }
 }

@@ -25,7 +25,7 @@ export interface Checkpoints<Transaction> {
   locate(): Promise<Start>;
   /** Calls `reset`. The generation stays pending until the first {@link advance}. */
   clear(reset: Work<Transaction>): Promise<void>;
-  advance(position: string, work?: Work<Transaction>, around?: Around): Promise<void>;
+  advance(position: string, work?: Work<Transaction>, around?: Around, events?: number): Promise<void>;
   /** Throws Superseded if the checkpoint is no longer the one that this epoch wrote. */
   verify(): Promise<void>;
 }
@@ -36,8 +36,11 @@ const DIRECTLY: Around = (run) => run();
 export class FlotillaCheckpoints implements Checkpoints<undefined> {
   private readonly lease: Lease;
   private readonly calls: ApplicationCalls;
+  private readonly repeatLimit: number;
 
-  constructor(lease: Lease, calls: ApplicationCalls) {
+  /** A crash repeats at most `repeatLimit` events, or one batch. With 0, each batch waits for its commit. */
+  constructor(lease: Lease, calls: ApplicationCalls, repeatLimit: number) {
+    this.repeatLimit = repeatLimit;
     this.lease = lease;
     this.calls = calls;
   }
@@ -51,10 +54,15 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
     await this.perform(reset, DIRECTLY);
   }
 
-  async advance(position: string, work?: Work<undefined>, around = DIRECTLY): Promise<void> {
+  async advance(position: string, work?: Work<undefined>, around = DIRECTLY, events = 0): Promise<void> {
+    const { lease } = this;
+    const limit = lease.defersCommits ? this.repeatLimit : 0;
+    if (lease.uncommittedEvents + events > limit) await lease.flush();
     await this.perform(work, around);
-    this.lease.commit(position);
-    await this.lease.flush();
+    const uncommitted = lease.uncommittedEvents + events;
+    // Committing at half the limit usually keeps later batches from waiting.
+    lease.commit(position, events, uncommitted >= limit / 2);
+    if (uncommitted >= limit) await lease.flush();
   }
 
   /** Does nothing, because each renewal of the lease verifies this checkpoint. */

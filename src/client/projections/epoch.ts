@@ -55,13 +55,15 @@ export class Epoch<Out, Transaction> {
   private isVerifyDue = false;
 
   constructor(run: Run<Out, Transaction>, lease: Lease) {
-    const { checkpoint: store } = run.options;
+    const { checkpoint: store, batchSize = LIMITS.projectionBatchEvents, onProgress } = run.options;
+    // `onProgress` reports committed checkpoints.
+    const repeatLimit = onProgress === undefined ? batchSize : 0;
     this.run = run;
     this.lease = lease;
     this.calls = new ApplicationCalls(lease.signal, run.abandon);
     // Without a store, the transaction type is undefined.
     this.checkpoints = (
-      store ? new StoreCheckpoints(lease, this.calls, store) : new FlotillaCheckpoints(lease, this.calls)
+      store ? new StoreCheckpoints(lease, this.calls, store) : new FlotillaCheckpoints(lease, this.calls, repeatLimit)
     ) as Checkpoints<Transaction>;
   }
 
@@ -102,6 +104,11 @@ export class Epoch<Out, Transaction> {
    */
   private get mayGrow(): boolean {
     return this.run.definition.growFilter && this.lease.status.details !== undefined;
+  }
+
+  /** From cluster version 6, the node ends the read with the epoch, so that batches need no confirmation. */
+  private get isFenced(): boolean {
+    return this.lease.status.defersCommits && (this.mayGrow || this.run.options.checkpoint !== undefined);
   }
 
   private async follow(): Promise<void> {
@@ -145,7 +152,13 @@ export class Epoch<Out, Transaction> {
     // A failure is cleared only when the checkpoint passes the failed event, which may no longer be delivered. So let
     // the checkpoint advance to the end of the stream.
     const reportsEnd = !this.mayGrow || status.details?.failure !== undefined;
-    const feed = new ProjectionFeed(definition.context, { status, position, batchSize, reportsEnd });
+    const feed = new ProjectionFeed(definition.context, {
+      status,
+      position,
+      batchSize,
+      reportsEnd,
+      isFenced: this.isFenced,
+    });
     this.feed = feed;
     const start = await feed.started();
     if (start === undefined) return;
@@ -169,7 +182,7 @@ export class Epoch<Out, Transaction> {
     // Events past the stream end in the leader's last response may follow a change that ended this epoch. A grown
     // filter would then miss some of them, and a seek would apply them to the application's database a second time.
     const mustBeCurrent = this.mayGrow || (options.checkpoint !== undefined && batch.events.length > 0);
-    if (mustBeCurrent && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
+    if (mustBeCurrent && !this.isFenced && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
     const { sources, events, position, rejected } = decoded(batch, definition.form, lease.status.details?.skipped);
     if (position !== undefined) {
       const work = (transaction: Transaction): unknown => {
@@ -178,7 +191,7 @@ export class Epoch<Out, Transaction> {
       };
       await (events.length === 0
         ? this.checkpoints.advance(position)
-        : this.checkpoints.advance(position, work, this.supervised(sources)));
+        : this.checkpoints.advance(position, work, this.supervised(sources), events.length));
       this.uncommitted = [];
       this.position = position;
       const counter = counterOf(position);

@@ -13,6 +13,8 @@ export interface FeedOptions {
   readonly batchSize: number;
   /** Whether to report the end of the stream as a position when the read has caught up. */
   readonly reportsEnd: boolean;
+  /** Whether the read fails instead of returning events that follow the end of the epoch. */
+  readonly isFenced: boolean;
 }
 
 export interface Batch {
@@ -36,7 +38,9 @@ class PositionedTail extends EventRead {
   }
 
   override request(): proto.ReadRequest {
-    return { ...super.request(), startAfter: this.position, incarnation: this.feed.status.incarnation };
+    const { incarnation, epoch } = this.feed.status;
+    const fence = this.feed.isFenced ? { epoch } : undefined;
+    return { ...super.request(), startAfter: this.position, incarnation, fence };
   }
 
   override take(response: proto.ReadResponse, address: string): Event[] | undefined {

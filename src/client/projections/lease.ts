@@ -3,7 +3,7 @@ import type { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
-import { PROJECTION, type Status, statusOf } from './projection-info.js';
+import { getStatus, PROJECTION, type Status, statusOf } from './projection-info.js';
 
 /**
  * Another instance has taken over, or the projection was reset. This is not a failure, so the instance does not back
@@ -26,6 +26,8 @@ export class Lease {
   batch: { readonly firstId: string; readonly events: number; readonly startedMs: number } | undefined;
   /** Whether the epoch has committed the position from which it reads. */
   hasStarted = false;
+  /** The number of handled events after the committed checkpoint. */
+  uncommittedEvents = 0;
   private readonly context: ClientContext;
   private readonly leaseMs: number;
   private readonly lost = new AbortController();
@@ -40,6 +42,11 @@ export class Lease {
   private isCommitDue: boolean;
   private wanted: string | undefined;
   private committing: Promise<void> | undefined;
+  /** Whether the next commit must not be deferred. */
+  private isUrgent = false;
+  /** The checkpoint in flight, while the leader may be deferring it. */
+  private deferred: string | undefined;
+  private sentMs = performance.now();
 
   constructor(context: ClientContext, status: Status, leaseMs: number) {
     this.context = context;
@@ -70,20 +77,32 @@ export class Lease {
     if (performance.now() >= this.validUntilMs) await this.confirm();
   }
 
-  /** Starts committing a checkpoint. While a commit is in flight, only the newest later checkpoint is queued. */
-  commit(checkpoint: string): void {
+  /** Whether the leader can defer a commit, and the client's timeout leaves room for that. */
+  get defersCommits(): boolean {
+    return this.hasStarted && this.latest.defersCommits && this.context.timeoutMs >= LIMITS.clientOverdueMs;
+  }
+
+  /**
+   * Starts committing a checkpoint that covers `events` more events. While a commit is in flight, only the newest later
+   * checkpoint is queued.
+   */
+  commit(checkpoint: string, events = 0, isUrgent = false): void {
     this.wanted = checkpoint;
+    this.uncommittedEvents += events;
+    if (isUrgent) this.hurry();
     if (this.isBehind) this.committing ??= this.keepCommitting();
   }
 
   /** Waits for the commits, and throws if one has failed. */
   async flush(): Promise<void> {
+    if (this.committing !== undefined) this.hurry();
     await this.committing;
     this.signal.throwIfAborted();
   }
 
   /** Releases the lease so that a standby can take over. If the request fails, the lease is left to expire. */
   async release(failure?: proto.FailureReport): Promise<void> {
+    this.hurry();
     await this.committing;
     this.batch = undefined;
     await this.update({ release: true, failure });
@@ -99,11 +118,26 @@ export class Lease {
     return !this.signal.aborted && (this.isCommitDue || this.committed !== this.wanted);
   }
 
+  private hurry(): void {
+    const { context, status, deferred } = this;
+    this.isUrgent = true;
+    this.deferred = undefined;
+    // Waiting for the checkpoint makes the leader write it. If this call fails, the commit only takes longer.
+    if (deferred !== undefined) getStatus(context, status.name, this.closed.signal, deferred).catch(() => undefined);
+  }
+
   private async keepCommitting(): Promise<void> {
     while (this.isBehind) {
       const isStart = this.status.details !== undefined && !this.hasStarted;
-      await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '', isStart } });
+      const { committed: expected, wanted: checkpoint = '', uncommittedEvents } = this;
+      const deferrable = this.defersCommits && !this.isUrgent;
+      this.isUrgent = false;
+      this.deferred = deferrable ? checkpoint : undefined;
+      await this.update({ commit: { expected, checkpoint, isStart, deferrable } });
+      this.uncommittedEvents -= uncommittedEvents;
     }
+    this.isUrgent = false;
+    this.deferred = undefined;
     this.committing = undefined;
   }
 
@@ -113,9 +147,11 @@ export class Lease {
    */
   private async keepRenewing(): Promise<void> {
     for (;;) {
-      await pause(pollMsOf(this.leaseMs), [this.closed.signal]);
+      const { sentMs } = this;
+      await pause(Math.max(1, Math.ceil(sentMs + pollMsOf(this.leaseMs) - performance.now())), [this.closed.signal]);
       if (this.closed.signal.aborted) return;
-      await this.update();
+      // Every other update renews the lease too.
+      if (this.sentMs === sentMs) await this.update();
     }
   }
 
@@ -128,6 +164,7 @@ export class Lease {
     const { context, batch } = this;
     const { name, instance, epoch, details } = this.status;
     const sentMs = performance.now();
+    this.sentMs = sentMs;
     const running = batch && {
       firstId: batch.firstId,
       events: batch.events,

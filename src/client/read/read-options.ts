@@ -167,5 +167,6 @@ export function requestForAll(
     rows: true,
     listTargets: false,
     spread: undefined,
+    fence: undefined,
   };
 }

@@ -4,6 +4,7 @@ import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Sha256 } from '../state-machine.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
+import type { SharedCheckpoint } from './projections.js';
 import {
   type AttemptReport,
   afterAttempts,
@@ -103,6 +104,8 @@ export interface GroupProgress {
   readonly deferred?: readonly NamespaceCursor[];
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];
+  /** @internal Replaces all other fields if `group` is empty. */
+  readonly projection?: SharedCheckpoint;
 }
 
 /** The content of a `group` record. */

@@ -16,6 +16,7 @@ export * from './recent-events.js';
 export * from './recent-keys.js';
 export * from './required-version.js';
 export * from './schedule.js';
+export * from './shared-checkpoints.js';
 export {
   EMPTY_LEDGER,
   SkippedSnapshot,

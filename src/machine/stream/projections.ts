@@ -15,6 +15,8 @@ export interface Projection extends FilterOrigin, Tracking {
   readonly pending: 'create' | 'rebuild' | 'seek' | '';
   /** An event id, or empty for the start of the stream. */
   readonly checkpoint: string;
+  /** @internal The checkpoint according to the `projection` records alone, if a shared checkpoint has replaced it. */
+  readonly recorded?: string;
   /**
    * The log index of the record that last changed the generation, the instance or the selected events. Changes that
    * name another epoch have no effect.
@@ -73,7 +75,14 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
     | ({ readonly action: 'begin' } & FilterOrigin &
         Pick<Projection, 'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'base' | 'build' | 'skipped'>)
     | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner' | 'host'>)
-    | ({ readonly action: 'commit'; readonly expected: string } & Pick<Projection, 'checkpoint' | 'missed'>)
+    | ({
+        readonly action: 'commit';
+        readonly expected: string;
+        /** @internal The expected checkpoint, if it is a shared one. `expected` then refers to `recorded`. */
+        readonly shared?: string;
+        /** @internal Set if the change only updates `recorded`. */
+        readonly isRepeat?: true;
+      } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }
     // The remaining actions require cluster version 5.
     /** Records the owner of a lease that has none, without starting a new epoch. */
@@ -86,6 +95,11 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
         'filter' | 'limitedTo' | 'skipped' | 'idle' | 'missed' | 'growth'
       >)
   );
+
+/** A `commit` within an `events` record. It changes nothing but the checkpoint. */
+export interface SharedCheckpoint extends Pick<Projection, 'name' | 'epoch' | 'checkpoint'> {
+  readonly expected: string;
+}
 
 const ACTIONS: readonly ProjectionChange['action'][] = [
   'begin',
@@ -171,7 +185,7 @@ function changed(found: Projection | undefined, change: ProjectionChange, index:
     case 'claim':
       return found.instance !== '' ? { owner: change.owner, ...found } : found;
     case 'commit':
-      return found.checkpoint === change.expected ? committed(found, change) : found;
+      return afterCommit(found, change);
     case 'note': {
       const { idle, failure } = change;
       return { ...found, ...(idle && { idle }), ...(failure && { failure }) };
@@ -187,6 +201,25 @@ function changed(found: Projection | undefined, change: ProjectionChange, index:
     case 'delete':
       return undefined;
   }
+}
+
+function afterCommit(found: Projection, change: ProjectionChange & { readonly action: 'commit' }): Projection {
+  const { expected, shared, checkpoint } = change;
+  const { recorded = found.checkpoint } = found;
+  if (recorded !== expected && shared === undefined) return found;
+  // The checkpoint is only behind a shared one if a salvage has dropped that.
+  const isCurrent = shared === undefined ? found.checkpoint === expected : found.checkpoint <= shared;
+  let next = found;
+  if (change.isRepeat !== true && isCurrent) next = committed(found, change);
+  else if (change.isRepeat === true && found.checkpoint < checkpoint) next = { ...found, checkpoint };
+  return withRecorded(next, recorded === expected ? checkpoint : recorded);
+}
+
+export function withRecorded(projection: Projection, recorded: string): Projection {
+  const stored = recorded === projection.checkpoint ? undefined : recorded;
+  if (stored === projection.recorded) return projection;
+  const { recorded: _, ...rest } = projection;
+  return stored === undefined ? rest : { recorded, ...rest };
 }
 
 function begun(

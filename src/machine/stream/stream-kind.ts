@@ -29,6 +29,7 @@ import { KeyAdmission, type KeyState } from './key-admission.js';
 import { type BatchBody, isSameBatch } from './known-batches.js';
 import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
 import { ScheduleAdmission } from './schedule.js';
+import { NO_GROUP } from './shared-checkpoints.js';
 import { SnapshotAdmission } from './snapshot-ledger.js';
 import { StreamMachine } from './stream-machine.js';
 import { ValidationAdmission } from './validation.js';
@@ -121,6 +122,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   /** Rejects progress for deliveries from an earlier term, or from before the consumer group was reset or deleted. */
   private decideProgress(progress: Progress, groups: Pick<ConsumerGroups, 'get'>): Decision {
     const { group, generation, term } = progress;
+    // A shared checkpoint is checked when it is applied.
+    if (group === NO_GROUP) return APPEND;
     if (term !== this.term)
       return reject('DELIVERY_EXPIRED', `the leader changed; consumer group "${group}" will redeliver these events`);
     const index = this.changedGroups.get(groupKey(group));

@@ -43,6 +43,7 @@ import { type KnownProducers, type ProducerState, ProducerTable } from './produc
 import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
 import { RecentKeys } from './recent-keys.js';
 import { type ScheduleState, scheduleAfter, scheduleAfterErasure, scheduleAfterRetention } from './schedule.js';
+import { decodedProjection, encodedProjection, withSharedCheckpoint } from './shared-checkpoints.js';
 import {
   EMPTY_LEDGER,
   ledgerAfterDiscard,
@@ -185,7 +186,7 @@ export class StreamMachine implements StateMachine {
         begin,
         channels,
         schedule,
-        projections,
+        projections: projections?.map(decodedProjection),
         snapshotLedger: state.snapshotLedger,
         erasureIndex: state.erasureIndex,
       },
@@ -215,7 +216,7 @@ export class StreamMachine implements StateMachine {
       begin: { firstCounter: begin.firstCounter, index: begin.index },
       ...(channels.length === 0 ? {} : { channels }),
       schedule: this.state.schedule,
-      projections: this.state.projections,
+      projections: this.state.projections?.map(encodedProjection),
       snapshotLedger: this.state.snapshotLedger,
       erasureIndex: this.state.erasureIndex,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
@@ -366,7 +367,7 @@ export class StreamMachine implements StateMachine {
           this.recentKeys ??= new RecentKeys(index);
           this.recentKeys.add(key, record, producersMs);
         }
-        if (!this.groups.isUntouched)
+        if (!this.groups.isUntouched || this.state.projections !== undefined)
           for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), sha256);
         return;
       case 'group':
@@ -448,7 +449,8 @@ export class StreamMachine implements StateMachine {
   }
 
   private progress(progress: GroupProgress, sha256: Sha256): void {
-    this.groups.progress(progress, sha256);
+    if (progress.projection === undefined) this.groups.progress(progress, sha256);
+    else this.state.projections &&= withSharedCheckpoint(this.state.projections, progress.projection);
     // The start of the log may have advanced since the parked events were selected.
     if (progress.unparking !== undefined) this.groups.beginAt(this.state.begin.firstCounter);
   }

@@ -18,6 +18,10 @@ export function isTracking(view: VersionView): boolean {
   return requireCluster(view()).has(FEATURES.projectionTracking);
 }
 
+export function defersCommits(view: VersionView): boolean {
+  return requireCluster(view()).has(FEATURES.deferredCheckpoints);
+}
+
 /**
  * The leases of a stream's projections during one call on its leader. A lease belongs to the account that acquired it,
  * and counts as expired once that account is invalid. Every call checks the account, so a revocation needs no log

@@ -9,7 +9,9 @@ export interface AcquireProjectionRequest
   readonly joinedGeneration?: number | undefined;
 }
 
-export interface CheckpointCommit extends Omit<proto.CheckpointCommit, 'isStart'> {
+export interface CheckpointCommit extends Omit<proto.CheckpointCommit, 'isStart' | 'deferrable'> {
+  /** @internal */
+  readonly deferrable?: boolean | undefined;
   readonly isStart?: boolean | undefined;
 }
 

@@ -2,7 +2,7 @@ import { acceptsGap, type Projection, resumableCounter } from '../../machine/str
 import type { ProjectionHealth } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { StreamContext } from '../routing/dispatcher.js';
-import { isTracking, type ProjectionLeases } from './projection-leases.js';
+import { defersCommits, isTracking, type ProjectionLeases } from './projection-leases.js';
 
 /** A projection as the leader sees it: `instance` is empty if the lease has expired. */
 export interface ProjectionStatus
@@ -14,6 +14,8 @@ export interface ProjectionStatus
   /** Absent before cluster version 5. */
   readonly details?: proto.ProjectionDetails | undefined;
   readonly health?: ProjectionHealth | undefined;
+  /** @internal */
+  readonly defersCommits?: boolean;
 }
 
 /** The context of one call on the stream's leader. */
@@ -27,6 +29,7 @@ export function statusFor(context: LeaseContext, projection: Projection, recipie
   const { name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs } = projection;
   const status = {
     details: isTracking(view) ? detailsOf(context, projection) : undefined,
+    defersCommits: defersCommits(view),
     endCounter: stream.state.nextCounter - 1,
     ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
   };

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import { canShareCheckpoint, type Projection, type StoredFilter } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
@@ -13,7 +13,7 @@ import { findProjection, isVisible, permittedFilter, requireWhole } from './proj
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
-import { isTracking, type LeaseOptions, ProjectionLeases } from './projection-leases.js';
+import { defersCommits, isTracking, type LeaseOptions, ProjectionLeases } from './projection-leases.js';
 import type {
   AcquireProjectionRequest,
   CheckpointCommit,
@@ -43,11 +43,23 @@ export class ProjectionUseCases {
     this.update = dispatcher.register(OPERATIONS.updateProjection, withLeases(update));
     this.show = dispatcher.register(OPERATIONS.getProjection, withLeases(show));
     this.list = dispatcher.register(OPERATIONS.listProjections, withLeases(list));
-    this.reset = dispatcher.register(OPERATIONS.resetProjection, retryingConflicts(reset));
-    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, skip);
-    this.setFilter = dispatcher.register(OPERATIONS.setProjectionFilter, retryingConflicts(setFilter));
+    this.reset = dispatcher.register(OPERATIONS.resetProjection, afterCatchUp(retryingConflicts(reset)));
+    this.skip = dispatcher.register(OPERATIONS.skipProjectionEvent, afterCatchUp(skip));
+    this.setFilter = dispatcher.register(OPERATIONS.setProjectionFilter, afterCatchUp(retryingConflicts(setFilter)));
     this.delete = dispatcher.register(OPERATIONS.deleteProjection, withLeases(retryingConflicts(remove)));
   }
+}
+
+/** Commits a deferred checkpoint before a change that ends the epoch, which would otherwise repeat its batches. */
+function afterCatchUp<Request extends { readonly name: string }, Response>(
+  change: (context: StreamContext, request: Request) => Promise<Response>,
+): typeof change {
+  return async (context, request) => {
+    const { stream, scope } = context;
+    const found = stream.projections.get(request.name);
+    if (found !== undefined && isVisible(found, scope)) await stream.projectionMonitor.catchUp(found);
+    return await change(context, request);
+  };
 }
 
 async function acquire(context: LeaseContext, request: AcquireProjectionRequest): Promise<ProjectionStatus> {
@@ -76,6 +88,9 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   const grown = wanted && request.growFilter ? grownProjectionFilter(context, find(), wanted) : undefined;
   if (grown !== undefined && grown !== find().filter) {
     requireWhole(grown, readable);
+    const before = find();
+    await stream.projectionMonitor.catchUp(before);
+    if (find().filter !== before.filter) throw new ConcurrentChange(name);
     await changeFilter(stream, find(), grown);
   }
   const found = find();
@@ -117,6 +132,9 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   const { name, instance, epoch, release } = request;
   checkProjectionName(name, 'name');
   checkProjectionName(instance, 'instance');
+  const isDeferrable = defersCommits(view) && hasDeferrableCommit(stream, request);
+  // Committing proves the leadership too.
+  if (!isDeferrable) await stream.group.confirmReadIndex();
   leases.updateRemnant(name, instance, release);
   const readable = namespacesFor(uncounted(caller), 'read', request.stream);
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), epoch);
@@ -127,35 +145,55 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   leases.renew(found);
   await leases.claim(found);
   if (found.epoch === epoch) {
-    if (request.commit?.expected === found.checkpoint) await commit(stream, found, request.commit);
-    if (isTracking(view)) await report(stream, found, request);
+    // A renewal can overtake a deferred commit with a newer report.
+    if (isTracking(view)) reportBatch(stream, found, request);
+    if (request.commit?.expected === found.checkpoint) await commit(stream, found, request.commit, isDeferrable);
+    if (isTracking(view) && request.failure !== undefined) await reportFailure(stream, found, request.failure);
   }
+  await stream.checkpoints.record(find(), release);
   if (release)
     await stream.projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
   return statusFor(context, find(), instance);
 }
 
-async function commit(stream: Stream, projection: Projection, request: CheckpointCommit): Promise<void> {
-  const { name, epoch } = projection;
+/** Whether the request only moves the checkpoint, may be deferred, and matches the applied state. */
+function hasDeferrableCommit({ projections, state }: Stream, request: UpdateProjectionRequest): boolean {
+  const { name, epoch, commit: wanted, batch, release, failure } = request;
+  if (wanted?.deferrable !== true || release || failure !== undefined) return false;
+  const isApplied = (id: string, field: string): boolean =>
+    id === '' || parseEventId(id, field).counter < state.nextCounter;
+  if (!isApplied(wanted.checkpoint, 'commit.checkpoint') || !isApplied(batch?.firstId ?? '', 'batch.first_id'))
+    return false;
+  const found = projections.get(name);
+  return found?.epoch === epoch && found.checkpoint === wanted.expected && canShareCheckpoint(found);
+}
+
+async function commit(
+  stream: Stream,
+  projection: Projection,
+  request: CheckpointCommit,
+  isDeferrable: boolean,
+): Promise<void> {
   const { expected } = request;
   const checkpoint = existingId(stream, request.checkpoint, 'commit.checkpoint');
   // The application's database can be ahead of the checkpoint's copy, by events handled with the previous filter.
   const missed =
     projection.growth && (await missedEventOf(stream, projection, request.isStart ? checkpoint : expected));
-  await stream.projections.change({ action: 'commit', name, epoch, expected, checkpoint, ...(missed && { missed }) });
+  if (isDeferrable) await stream.checkpoints.defer(projection, checkpoint);
+  else await stream.checkpoints.commit(projection, checkpoint, missed);
   if (checkpoint !== expected) stream.projectionMonitor.moved(projection);
 }
 
-async function report(stream: Stream, projection: Projection, request: UpdateProjectionRequest): Promise<void> {
-  const { projectionMonitor } = stream;
-  const { batch, failure } = request;
+function reportBatch(stream: Stream, projection: Projection, { batch }: UpdateProjectionRequest): void {
   const running = batch && { ...batch, firstId: existingId(stream, batch.firstId, 'batch.first_id') };
-  projectionMonitor.working(projection, running);
-  if (failure === undefined) return;
+  stream.projectionMonitor.working(projection, running);
+}
+
+async function reportFailure(stream: Stream, projection: Projection, failure: proto.FailureReport): Promise<void> {
   const eventId = existingId(stream, failure.eventId, 'failure.event_id');
   const through = existingId(stream, failure.through, 'failure.through');
   const message = Buffer.from(failure.message.slice(0, LIMITS.projectionErrorLength)).toString();
-  await projectionMonitor.failed(projection, { eventId, through, isMismatch: failure.isMismatch }, message);
+  await stream.projectionMonitor.failed(projection, { eventId, through, isMismatch: failure.isMismatch }, message);
 }
 
 /** Converts an optional id to its 25-digit form. */
@@ -171,33 +209,17 @@ async function show(context: LeaseContext, request: proto.GetProjectionRequest):
   const find = (): Projection => findProjection(stream, request.name, scope);
   await leases.checkOwners([find()]);
   const isWaiting = request.waitFor !== '';
-  if (isWaiting) await checkpointAt(stream, request.name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
+  if (isWaiting) await stream.checkpoints.reached(find(), formatEventId(parseEventId(request.waitFor, 'wait_for')));
+  else await stream.projectionMonitor.catchUp(find());
   const found = find();
   const missed = await missedEventOf(stream, found);
   const projection = { ...found, ...(missed && { missed }) };
   return isWaiting ? statusFor(context, projection) : await statusWithHealth(context, projection);
 }
 
-/** Resolves when the checkpoint reaches `id`, or after a short timeout. */
-function checkpointAt({ projections }: Stream, name: string, id: string): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      clearTimeout(timer);
-      projections.watchers.delete(check);
-      resolve();
-    };
-    const check = (): void => {
-      const projection = projections.get(name);
-      if (projection?.pending === '' && projection.checkpoint >= id) finish();
-    };
-    const timer = setTimeout(finish, LIMITS.projectionWaitMs);
-    projections.watchers.add(check);
-    check();
-  });
-}
-
 async function list(context: LeaseContext): Promise<ProjectionStatus[]> {
   const visible = (): Projection[] => context.stream.state.projections.filter((each) => isVisible(each, context.scope));
+  await Promise.all(visible().map((each) => context.stream.projectionMonitor.catchUp(each)));
   await context.leases.checkOwners(visible());
   return await Promise.all(visible().map((each) => statusWithHealth(context, each)));
 }

@@ -59,7 +59,11 @@ export function infoOf(stream: Stream, name: string): GroupInfo {
 
 /** Like {@link infoOf}, but waits briefly for the backlog to be counted. */
 export async function countedInfoOf(stream: Stream, name: string): Promise<GroupInfo> {
-  const group = groupOf(stream, name);
+  const found = groupOf(stream, name);
+  await stream.consumers.catchUp(name);
+  // The caller was authorized for `found`, which may have been replaced or changed meanwhile.
+  const current = stream.state.groups.get(name);
+  const group = current?.settings === found.settings ? current : found;
   return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 

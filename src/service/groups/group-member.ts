@@ -75,7 +75,9 @@ export class MemberSession {
   private readonly options: MemberSessionOptions;
   private joined: Joined | undefined;
   private isOver = false;
-  private isDismissed = false;
+  /** Set once the node is shutting down. */
+  private dismissal: FlotillaError | undefined;
+  private defersCommits = false;
   /** The number of settlements that are awaiting a response. */
   private openSettlements = 0;
   private onAnswered: () => void = () => undefined;
@@ -120,10 +122,11 @@ export class MemberSession {
       });
   }
 
-  /** Ends the session because the node is shutting down. */
+  /** Ends the session because the node is shutting down. Deferred acknowledgements get their responses first. */
   stop(error: FlotillaError): void {
-    this.isDismissed = true;
-    this.endWith(error);
+    this.dismissal = error;
+    if (!this.defersCommits || this.openSettlements === 0) this.endWith(error);
+    else setTimeout(this.endWith, LIMITS.progressFlushMs, error).unref();
   }
 
   private onRequest(request: MemberRequest): Promise<void> | undefined {
@@ -134,7 +137,11 @@ export class MemberSession {
     if (this.joined === undefined) throw invalidArgument('join: must be the first message');
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
-    const blocked = this.joined.submit(request);
+    this.defersCommits ||= settlement?.isDeferrable === true;
+    const isLast = this.dismissal !== undefined && settlement !== undefined;
+    const blocked = this.joined.submit(
+      isLast ? { settlement: { ...settlement, isDeferrable: false }, credit: 0 } : request,
+    );
     // Stop reading from a consumer that does not read its responses.
     return (
       blocked ??
@@ -217,7 +224,7 @@ export class MemberSession {
         if (credit > 0) handle.grant(credit);
         return undefined;
       },
-      leave: () => handle.leave(this.isDismissed),
+      leave: () => handle.leave(this.dismissal !== undefined),
     };
     await this.send({
       kind: 'joined',
@@ -225,6 +232,7 @@ export class MemberSession {
       incarnation: stream.group.incarnation,
       tracksLeases,
       ...(followsChanges && { followsChanges }),
+      defersCommits: true,
     });
   }
 
@@ -346,7 +354,7 @@ export class MemberSession {
       this.endWith(error);
     }
     if (answer.kind !== 'settled') return;
-    this.openSettlements--;
+    if (--this.openSettlements === 0 && this.dismissal !== undefined) this.endWith(this.dismissal);
     this.onAnswered();
   }
 }

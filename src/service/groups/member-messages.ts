@@ -38,6 +38,8 @@ export type MemberAnswer =
       readonly incarnation: string;
       readonly tracksLeases?: boolean;
       readonly followsChanges?: true;
+      /** @internal */
+      readonly defersCommits?: true;
     }
   /** Sent only to consumers that set `followsChanges`. */
   | { readonly kind: 'settings'; readonly settings: GroupSettings }

@@ -77,6 +77,8 @@ export interface ReadRequest {
   readonly spread?: { readonly minCounter: number } | undefined;
   /** Start after the aggregate snapshot with this key, if there is one. */
   readonly snapshotKey?: string;
+  /** @internal Ends a tail with this epoch of a projection. */
+  readonly fence?: { readonly epoch: number } | undefined;
 }
 
 /** A read request, validated as far as possible without reading the log. `limit` and `last` are Infinity if unset. */
@@ -88,6 +90,8 @@ export interface ReadPlan
   readonly rows: boolean;
   /** The read waits until this event counter is committed. */
   readonly minCounter: number;
+  /** @internal */
+  readonly projectionEpoch: number | undefined;
   /** Set for a `latest` read, in which `endBefore` only filters the results so that a backward read can resume. */
   readonly latest: { readonly before: EventBound | undefined } | undefined;
   readonly filter: Filter;
@@ -155,6 +159,7 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
     checkpoints: request.checkpoints ?? false,
     rows: request.rows ?? false,
     minCounter: request.spread?.minCounter ?? 0,
+    projectionEpoch: request.fence?.epoch,
     packed,
   };
 }
@@ -171,6 +176,7 @@ function contradictionIn(request: ReadRequest): string | undefined {
   if (fromNow && !tail) return 'from_now: requires tail';
   if (fromNow && latest) return 'latest: cannot be combined with from_now, which skips all stored events';
   if (request.nonDurable && !tail) return 'non_durable: requires tail';
+  if (request.fence && (!tail || latest)) return 'fence: requires a tail without latest';
   if (fromNow && last) return 'last: cannot be combined with from_now';
   if (request.snapshotKey && isPartial(request))
     return 'snapshot_key: can only be combined with globs, types, tags and any_of';

@@ -77,7 +77,8 @@ export class StepwiseRead {
     const follow = async (listener?: Listener): Promise<void> => {
       await this.sink.send({ kind: 'caught-up' });
       const run = (fanOut?: FanOut): Promise<void> => this.follow(range, next, listener, fanOut);
-      const canShare = !plan.packed && plan.sinceMs === 0 && plan.limit === Number.POSITIVE_INFINITY;
+      const isEndless = plan.limit === Number.POSITIVE_INFINITY && plan.projectionEpoch === undefined;
+      const canShare = !plan.packed && plan.sinceMs === 0 && isEndless;
       await (canShare ? this.tails.with(this.stream, plan.filterKey(), plan.filter, run) : run());
     };
     await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
@@ -85,6 +86,8 @@ export class StepwiseRead {
 
   /** Sends the committed records from `first` through `last`. Returns the index after the last one sent. */
   private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
+    const { projectionEpoch } = this.plan;
+    if (projectionEpoch !== undefined) await this.stream.projections.requireEpoch(projectionEpoch, last);
     let next = first;
     while (next <= last && !this.chunks.isDone) {
       this.reader.requireConnected();

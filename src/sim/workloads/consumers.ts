@@ -196,7 +196,8 @@ class GroupMember {
     if (body !== undefined) acknowledgements.sent(body);
     try {
       if (drawn < 0.9) {
-        const place = await handle.settle({ ...nothing, acknowledged: [id], batch: body && { body } });
+        const isDeferrable = id % 2 === 0;
+        const place = await handle.settle({ ...nothing, acknowledged: [id], isDeferrable, batch: body && { body } });
         if (body !== undefined && place !== undefined)
           this.cluster.defer(() => acknowledgements.acknowledged(body, place));
       } else await handle.settle({ ...nothing, refused: [drawn < 0.98 ? { id } : { id, parkedFor: 'chance' }] });

@@ -65,6 +65,8 @@ export interface Settlement {
   readonly extended: readonly number[];
   /** The subset of `extended` that is still waiting for a handler. */
   readonly held?: readonly number[] | undefined;
+  /** @internal Whether nobody waits for `acknowledged` to be committed, so that it can share a later log entry. */
+  readonly isDeferrable?: boolean | undefined;
   /** Cancels the consumer's unused credit. */
   readonly cancelsCredit?: boolean | undefined;
   /** Appended atomically with the acknowledgements. */
@@ -112,6 +114,8 @@ export class ConsumerState {
   readonly id: number;
   /** The number of events that the consumer holds. */
   inFlight = 0;
+  /** The part of `inFlight` whose acknowledgements are deferred. */
+  deferred = 0;
   credit = 0;
   /**
    * `unsentBytes` is the size of the batch that is being sent. `isWaiting` is set until the connection has accepted
@@ -135,6 +139,11 @@ export class ConsumerState {
   constructor(port: ConsumerPort, id: number) {
     this.port = port;
     this.id = id;
+  }
+
+  /** The number of events that the consumer still has to handle or is waiting on. */
+  get load(): number {
+    return this.inFlight - this.deferred;
   }
 }
 

@@ -15,6 +15,7 @@ import {
   type Webhook,
 } from '../../machine/stream/index.js';
 import { compileStoredFilter } from '../../wire/index.js';
+import type { DeferredProgress } from '../deferred-progress.js';
 import type { EventIndex } from '../event-index/index.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
 import { Backlog, type CountedStats } from './backlog.js';
@@ -59,6 +60,7 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 export class Consumers {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
+    readonly deferred: DeferredProgress;
   };
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
@@ -84,7 +86,15 @@ export class Consumers {
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
   get hasDeliveries(): boolean {
-    return [...this.running.values()].some(({ runner }) => runner.stats.inFlight > 0);
+    return [...this.running.values()].some(({ runner }) => runner.hasDeliveries);
+  }
+
+  /** @internal Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
+  catchUp(name: string): Promise<unknown> | undefined {
+    const stored = this.options.group.state.machine.groups.get(name)?.name ?? name;
+    const runner = this.running.get(stored)?.runner;
+    if (runner?.hasDeferred !== true) return undefined;
+    return runner.hurry().then(() => Promise.allSettled(this.writing.get(stored) ?? []));
   }
 
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
@@ -157,6 +167,8 @@ export class Consumers {
   /** Must be called on the leader. Resolves when the change has been applied locally. */
   async change(change: GroupChange): Promise<void> {
     const { group } = this.options;
+    // A reset or deletion would fail the acknowledgements of jobs that have finished before it.
+    if (change.action === 'reset' || change.action === 'delete') await this.catchUp(change.name);
     await group.execute(groupCommand(group.self, change));
     if (change.action !== 'delete') return;
     for (const name of this.counts.keys())
@@ -231,6 +243,7 @@ export class Consumers {
 
   /** Lists running, retrying and declined events. Must be called on the leader, like the next two methods. */
   async jobs(name: string, limit: number, isVisible: IsVisible): Promise<Job[]> {
+    await this.catchUp(name);
     return (await this.runnerWithJobs(name))?.jobs(limit, isVisible) ?? [];
   }
 
@@ -401,6 +414,7 @@ export class Consumers {
       log: this.log,
       activeVersion,
       skips,
+      deferred: this.options.deferred,
       append: (...entry) => this.appendFor(runner, ...entry),
       memory: new GroupShare(webhook === undefined ? budget.groupMemory : budget.webhookMemory),
       onStopped: () => {

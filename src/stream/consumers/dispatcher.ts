@@ -50,6 +50,11 @@ export class DeliveryDispatcher {
     return this.returned.length + this.lanes.readyCount;
   }
 
+  /** Whether events are waiting for a consumer with room. */
+  get hasQueued(): boolean {
+    return this.readyCount + this.isolated.length > 0;
+  }
+
   /** Whether a consumer could take an event, but no event is ready. */
   get isStarved(): boolean {
     return (
@@ -202,7 +207,7 @@ export class DeliveryDispatcher {
       if (
         except?.includes(member) !== true &&
         this.hasRoom(member) &&
-        (idlest === undefined || member.inFlight < idlest.inFlight)
+        (idlest === undefined || member.load < idlest.load)
       )
         idlest = member;
     return idlest;

@@ -3,6 +3,7 @@ import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js'
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import { Search } from '../event-index/index.js';
+import type { LogMatches } from '../ports.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, isOvertaken } from '../stream-group.js';
 import { lastCounterOf, type ScannedLog } from './log-scan.js';
@@ -19,6 +20,9 @@ export interface GroupFeedOptions {
   /** Called for matching events that were settled before this feed started. */
   onSettled(event: Event): void;
 }
+
+/** Filtering this much cached log costs less than a search. */
+const UNSEARCHED_BYTES = 8 * 1024;
 
 /** Reads a consumer group's unsettled events once, in stream order. */
 export class GroupFeed {
@@ -72,7 +76,11 @@ export class GroupFeed {
   private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
     const { appliedIndex, machine } = this.log.group.state;
     const end = machine.nextCounter - 1;
-    const found = await this.matching.next(from, appliedIndex);
+    const records = from <= appliedIndex ? this.log.group.readCached(from, appliedIndex, UNSEARCHED_BYTES) : undefined;
+    const found: LogMatches =
+      records === undefined
+        ? await this.matching.next(from, appliedIndex)
+        : { kind: 'records', records, through: appliedIndex };
     const copier = new EventCopier();
     const events: OpenEvent[] = [];
     let bytes = 0;

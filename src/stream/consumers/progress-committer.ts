@@ -1,4 +1,4 @@
-import type { Term } from '../../base/index.js';
+import { LIMITS, type Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type AttemptReport,
@@ -14,6 +14,7 @@ import {
   withoutResponse,
 } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
+import type { DeferredProgress } from '../deferred-progress.js';
 import type { SubmittedBatch } from '../ports.js';
 import type { OpenEvent } from './open-event.js';
 
@@ -49,6 +50,11 @@ type Passed = Required<Omit<Pass, 'events'>>;
 
 const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], skipped: 0 };
 const PASSES_MAX = 256;
+/**
+ * Once an event had to wait for a deferred acknowledgement, this many writes join the very next append. If that append
+ * has the key's next event, both commit together, and the event does not wait.
+ */
+const EAGER_WRITES = 32;
 
 /** Changes that are waiting to be appended to the log. */
 interface Waiting extends Changes {
@@ -77,6 +83,10 @@ export class ProgressCommitter {
   /** Progress from {@link pass} that is not committed yet. Every entry that has a position includes all of it. */
   private readonly passes: Passed[] = [];
   private waiting: Waiting[] = [];
+  /** The result of the last change in `waiting`, unless they are to be written as soon as possible. */
+  private lastDeferred: Promise<void> | undefined;
+  private readonly deferred: DeferredProgress;
+  private eagerWrites = EAGER_WRITES;
   private isWriting = false;
   /** The in-flight entries that carry a batch. */
   private readonly batches = new Set<Promise<Proposed>>();
@@ -85,7 +95,8 @@ export class ProgressCommitter {
    */
   hidesNames = false;
 
-  constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
+  constructor(group: ConsumerGroup, term: Term, append: AppendProgress, deferred: DeferredProgress) {
+    this.deferred = deferred;
     this.group = group;
     this.term = term;
     this.append = append;
@@ -154,10 +165,41 @@ export class ProgressCommitter {
 
   /** Resolves when the changes are committed. Rejects if leadership was lost or the consumer group was reset. */
   commit(changes: Changes): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.waiting.push({ resolve, reject, ...changes });
-      void this.write();
-    });
+    const committed = this.enqueue(changes);
+    void this.write();
+    return committed;
+  }
+
+  /** Like {@link commit}, but waits for another change, an append, {@link hurry} or a time limit. */
+  defer(changes: Changes): Promise<void> {
+    if (this.isDue) return this.commit(changes);
+    const minMs = this.eagerWrites > 0 ? 0 : LIMITS.acknowledgementDelayMsMin;
+    this.deferred.add(this.hurry, minMs, LIMITS.acknowledgementDelayMsMax);
+    this.lastDeferred = this.enqueue(changes);
+    return this.lastDeferred;
+  }
+
+  /** Writes the deferred changes now, if any. Resolves when they are committed or have failed. */
+  readonly hurry = async (): Promise<void> => {
+    const { lastDeferred } = this;
+    if (lastDeferred === undefined) return;
+    void this.write();
+    await lastDeferred.catch(() => undefined);
+  };
+
+  /** Call when an event may be waiting for the deferred changes. */
+  unblock(): void {
+    if (this.lastDeferred === undefined) return;
+    this.eagerWrites = EAGER_WRITES;
+    void this.write();
+  }
+
+  private get isDue(): boolean {
+    return this.waiting.length > 0 && this.lastDeferred === undefined;
+  }
+
+  private enqueue(changes: Changes): Promise<void> {
+    return new Promise((resolve, reject) => void this.waiting.push({ resolve, reject, ...changes }));
   }
 
   /** Like {@link commit}, but commits the changes atomically with a batch. */
@@ -177,9 +219,12 @@ export class ProgressCommitter {
 
   /** Never rejects. */
   private async write(): Promise<void> {
+    this.lastDeferred = undefined;
+    this.deferred.remove(this.hurry);
     if (this.isWriting) return;
     this.isWriting = true;
-    while (this.waiting.length > 0) {
+    while (this.isDue) {
+      if (this.eagerWrites > 0) this.eagerWrites--;
       const written = this.waiting.splice(0);
       const passed = merged(this.passes);
       const passes = this.passes.length;

@@ -65,7 +65,8 @@ export class GroupReadAhead {
 
   /** Call when the log, the consumers or the free memory may have changed. */
   readonly wake = (): void => {
-    this.resume?.();
+    if (this.resume === undefined || !this.hasWork) return;
+    this.resume();
     this.resume = undefined;
   };
 
@@ -76,6 +77,15 @@ export class GroupReadAhead {
       this.filling.push(resolve);
       this.wake();
     });
+  }
+
+  get lacksRoom(): boolean {
+    return this.wantsEvents && !this.hasRoom;
+  }
+
+  /** Whether later events of an ordering key were left in the log. */
+  isDeferred(key: string): boolean {
+    return this.deferred.size > 0 && this.deferred.nextOf(key) !== undefined;
   }
 
   /** Records that these events have been settled or skipped. */
@@ -94,12 +104,13 @@ export class GroupReadAhead {
         this.endStarving();
         await this.read();
         if (log.slices.isDue) await log.slices.next();
-      } else if (!wantsEvents || !this.makeRoom())
+      } else if (!wantsEvents || !this.makeRoom()) {
+        if (wantsEvents) this.options.progress.unblock();
         await new Promise<void>((resolve) => {
           this.resume = resolve;
           this.filled();
         });
-      else await this.commit();
+      } else await this.commit();
     }
     this.endStarving();
     this.filled();
@@ -107,6 +118,12 @@ export class GroupReadAhead {
 
   private filled(): void {
     while (this.filling.length > 0) this.filling.pop()?.();
+  }
+
+  private get hasWork(): boolean {
+    const { signal, log } = this.options;
+    if (this.filling.length > 0 || firstOf(log.group).firstCounter !== this.firstCounter) return true;
+    return signal.aborted || this.wantsEvents;
   }
 
   private get wantsEvents(): boolean {

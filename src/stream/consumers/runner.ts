@@ -3,6 +3,7 @@ import { type CounterSet, FlotillaError, LIMITS, type Term, toFlotillaError } fr
 import type { EventId } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
+import type { DeferredProgress } from '../deferred-progress.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
 import { DeliveryDispatcher } from './dispatcher.js';
 import { byUrgency, type Job, jobOf, selecting } from './jobs.js';
@@ -18,6 +19,7 @@ export interface RunnerOptions extends SourceOptions {
   /** The start of this runner's range of delivery ids, which no other runner uses. */
   readonly firstDelivery: number;
   readonly append: AppendProgress;
+  readonly deferred: DeferredProgress;
   /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
   readonly onStopped: () => void;
 }
@@ -50,7 +52,7 @@ export class Runner {
     const { group, clock } = options;
     this.options = options;
     this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
-    this.progress = new ProgressCommitter(group, options.term, options.append);
+    this.progress = new ProgressCommitter(group, options.term, options.append, options.deferred);
     this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
     this.leases = new DeliveryLeases(options.firstDelivery);
     const plan = (): void => this.dispatchTask.schedule();
@@ -86,6 +88,21 @@ export class Runner {
       inFlight,
     }));
     return { inFlight: this.leases.size, members, declined, skipped: this.progress.totalSkipped };
+  }
+
+  /** Whether a consumer holds an event that it has not finished. */
+  get hasDeliveries(): boolean {
+    return [...this.dispatcher.members].some(({ load }) => load > 0);
+  }
+
+  /** Whether any deferred acknowledgement is still uncommitted. */
+  get hasDeferred(): boolean {
+    return [...this.dispatcher.members].some(({ deferred }) => deferred > 0);
+  }
+
+  /** Resolves when the deferred acknowledgements are committed or have failed. */
+  hurry(): Promise<void> {
+    return this.progress.hurry();
   }
 
   get isSuspended(): boolean {
@@ -197,6 +214,7 @@ export class Runner {
   stop(reason: FlotillaError): void {
     if (this.ending.signal.aborted) return;
     this.ending.abort();
+    void this.progress.hurry();
     this.options.onStopped();
     this.idleTimer?.cancel();
     this.settlements.stop();
@@ -209,6 +227,7 @@ export class Runner {
   private dispatch(): void {
     if (this.isSuspended || this.isPaused) return;
     this.dispatcher.dispatch();
+    if (this.dispatcher.hasQueued) this.progress.unblock();
     this.workingSet.wake();
     this.settlements.scheduleExpiry();
   }

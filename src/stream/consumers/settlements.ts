@@ -50,7 +50,10 @@ export class Settlements {
     const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
-    if (settlement.cancelsCredit === true) member.credit = 0;
+    if (settlement.cancelsCredit === true) {
+      member.credit = 0;
+      void this.progress.hurry();
+    }
     if (member.lostInSilence > 0) this.options.plan();
     member.lostInSilence = 0;
     const expired: number[] = [];
@@ -67,20 +70,20 @@ export class Settlements {
     };
     const settled = acknowledged.map(find).filter((open) => open !== undefined);
     const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
-    const held = new Set(settlement.held);
-    const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
-    for (const open of extended.map(find))
-      if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
-    this.scheduleExpiry();
+    if (extended.length > 0) this.extend(member, extended.map(find), new Set(settlement.held));
     member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
-    const refusing = Promise.all(failures.map(({ open, refusal }) => open && this.nack(open, refusal, report)));
-    const [place] = await Promise.all([this.acknowledge(settled, settlement, refusing), refusing]);
+    const nacks = failures.map(({ open, refusal }) => open && this.nack(open, refusal, report));
+    const refusing = nacks.length === 0 ? undefined : Promise.all(nacks);
+    const acknowledging = this.acknowledge(member, settled, settlement, refusing);
+    if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
+    const place = await acknowledging;
     if (expired.length > 0) throw new ExpiredDeliveries(expired);
     return place;
   }
 
   /** Ends the leases of a consumer that has left. See `ConsumerHandle.leave`. */
   revoke(member: ConsumerState, isDismissed: boolean): void {
+    void this.progress.hurry();
     const held = this.leases.all().filter((open) => open.lease?.member === member && open.state === 'leased');
     if (isDismissed) for (const open of held) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
     else this.lose(held, 'disconnect');
@@ -121,25 +124,38 @@ export class Settlements {
     this.expiry?.timer.cancel();
   }
 
+  private extend(member: ConsumerState, events: readonly (OpenEvent | undefined)[], held: ReadonlySet<number>): void {
+    const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
+    for (const open of events)
+      if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
+    this.scheduleExpiry();
+  }
+
   private async acknowledge(
+    member: ConsumerState,
     settled: readonly OpenEvent[],
-    { batch, report, refused }: Settlement,
-    refusing: Promise<unknown>,
+    { batch, report, isDeferrable = false }: Settlement,
+    refusing: Promise<unknown> | undefined,
   ): Promise<Proposed | undefined> {
     if (batch === undefined && settled.length === 0) return undefined;
     for (const open of settled) open.moveTo('settling');
     const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
+    const deferred = isDeferrable && batch === undefined && !this.workingSet.waitsFor(settled) ? settled.length : 0;
+    member.deferred += deferred;
     let place: Proposed | undefined;
     try {
       // Commit the rejections first, because no part of a settlement may fail after its batch is committed.
-      if (batch !== undefined && refused.length > 0) await refusing;
-      if (batch === undefined) await this.progress.commit(changes);
+      if (batch !== undefined && refusing !== undefined) await refusing;
+      if (deferred > 0) await this.progress.defer(changes);
+      else if (batch === undefined) await this.progress.commit(changes);
       else place = await this.progress.commitWithBatch(changes, batch);
     } catch (error) {
       // The consumer keeps the events and may settle them again.
       for (const open of settled) open.moveTo('leased');
       this.renew(settled);
       throw error;
+    } finally {
+      member.deferred -= deferred;
     }
     for (const open of settled) this.leases.end(open);
     this.workingSet.close(settled);

@@ -140,6 +140,15 @@ export class WorkingSet {
     else this.backoffs.add(open, delayMs);
   }
 
+  /** Whether a delivery may be waiting until these events are closed: for their keys, a slot or memory. */
+  waitsFor(events: readonly OpenEvent[]): boolean {
+    const { readAhead } = this;
+    if (this.options.signal.aborted || this.dispatcher.hasQueued || readAhead.lacksRoom) return true;
+    return events.some(
+      ({ behind, isCarried, lane }) => behind !== undefined || isCarried || (lane && readAhead.isDeferred(lane.name)),
+    );
+  }
+
   /** Closes events that were acknowledged, parked or skipped, and unblocks their lanes. */
   close(settled: readonly OpenEvent[]): void {
     const hasCarried = this.carried.size > 0;
@@ -186,6 +195,7 @@ export class WorkingSet {
       if (histories.size > 0) open.history = histories.get(open.key);
       if (carried.isSettled(open)) this.dropDuplicate(open);
       else if (lanes.add(open)) this.redeliverWhenDue(open);
+      else if (open.lane?.first?.state === 'settling') this.progress.unblock();
     }
     const { erased } = this;
     this.erased = CounterSet.EMPTY;

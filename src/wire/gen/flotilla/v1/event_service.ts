@@ -118,6 +118,11 @@ export interface ReadRequest {
   rows: boolean;
   listTargets: boolean;
   spread: SpreadRead | undefined;
+  fence: ProjectionFence | undefined;
+}
+
+export interface ProjectionFence {
+  epoch: number;
 }
 
 export interface SpreadRead {
@@ -1111,6 +1116,7 @@ function createBaseReadRequest(): ReadRequest {
     rows: false,
     listTargets: false,
     spread: undefined,
+    fence: undefined,
   };
 }
 
@@ -1190,6 +1196,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.spread !== undefined) {
       SpreadRead.encode(message.spread, writer.uint32(266).fork()).join();
+    }
+    if (message.fence !== undefined) {
+      ProjectionFence.encode(message.fence, writer.uint32(274).fork()).join();
     }
     return writer;
   },
@@ -1405,6 +1414,60 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.spread = SpreadRead.decode(reader, reader.uint32());
+            continue;
+          }
+          case 34: {
+            if (tag !== 274) {
+              break;
+            }
+
+            message.fence = ProjectionFence.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProjectionFence(): ProjectionFence {
+  return { epoch: 0 };
+}
+
+export const ProjectionFence: MessageFns<ProjectionFence> = {
+  encode(message: ProjectionFence, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.epoch !== 0) {
+      writer.uint32(8).int64(message.epoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProjectionFence {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProjectionFence();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.epoch = longToNumber(reader.int64());
             continue;
           }
         }

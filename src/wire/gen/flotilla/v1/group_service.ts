@@ -275,6 +275,7 @@ export interface Answer {
     | { $case: "release"; value: boolean }
     | { $case: "hold"; value: boolean }
     | { $case: "decline"; value: boolean }
+    | { $case: "handled"; value: boolean }
     | undefined;
 }
 
@@ -296,6 +297,7 @@ export interface ConsumeResponse {
   incarnation: string;
   tracksLeases: boolean;
   followsChanges: boolean;
+  defersCommits: boolean;
 }
 
 export interface ExpiredDeliveries {
@@ -3115,6 +3117,9 @@ export const Answer: MessageFns<Answer> = {
       case "decline":
         writer.uint32(72).bool(message.outcome.value);
         break;
+      case "handled":
+        writer.uint32(80).bool(message.outcome.value);
+        break;
     }
     return writer;
   },
@@ -3204,6 +3209,14 @@ export const Answer: MessageFns<Answer> = {
             message.outcome = { $case: "decline", value: reader.bool() };
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.outcome = { $case: "handled", value: reader.bool() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3275,7 +3288,7 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined, incarnation: "", tracksLeases: false, followsChanges: false };
+  return { response: undefined, incarnation: "", tracksLeases: false, followsChanges: false, defersCommits: false };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -3311,6 +3324,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     }
     if (message.followsChanges !== false) {
       writer.uint32(80).bool(message.followsChanges);
+    }
+    if (message.defersCommits !== false) {
+      writer.uint32(88).bool(message.defersCommits);
     }
     return writer;
   },
@@ -3406,6 +3422,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.followsChanges = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.defersCommits = reader.bool();
             continue;
           }
         }

@@ -20,6 +20,7 @@ export interface Projection {
   endCounter: number;
   details: ProjectionDetails | undefined;
   health: ProjectionHealth | undefined;
+  defersCommits: boolean;
 }
 
 export interface ProjectionDetails {
@@ -97,6 +98,7 @@ export interface CheckpointCommit {
   expected: string;
   checkpoint: string;
   isStart: boolean;
+  deferrable: boolean;
 }
 
 export interface UpdateProjectionResponse {
@@ -173,6 +175,7 @@ function createBaseProjection(): Projection {
     endCounter: 0,
     details: undefined,
     health: undefined,
+    defersCommits: false,
   };
 }
 
@@ -210,6 +213,9 @@ export const Projection: MessageFns<Projection> = {
     }
     if (message.health !== undefined) {
       ProjectionHealth.encode(message.health, writer.uint32(90).fork()).join();
+    }
+    if (message.defersCommits !== false) {
+      writer.uint32(96).bool(message.defersCommits);
     }
     return writer;
   },
@@ -313,6 +319,14 @@ export const Projection: MessageFns<Projection> = {
             }
 
             message.health = ProjectionHealth.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.defersCommits = reader.bool();
             continue;
           }
         }
@@ -1155,7 +1169,7 @@ export const FailureReport: MessageFns<FailureReport> = {
 };
 
 function createBaseCheckpointCommit(): CheckpointCommit {
-  return { expected: "", checkpoint: "", isStart: false };
+  return { expected: "", checkpoint: "", isStart: false, deferrable: false };
 }
 
 export const CheckpointCommit: MessageFns<CheckpointCommit> = {
@@ -1168,6 +1182,9 @@ export const CheckpointCommit: MessageFns<CheckpointCommit> = {
     }
     if (message.isStart !== false) {
       writer.uint32(24).bool(message.isStart);
+    }
+    if (message.deferrable !== false) {
+      writer.uint32(32).bool(message.deferrable);
     }
     return writer;
   },
@@ -1207,6 +1224,14 @@ export const CheckpointCommit: MessageFns<CheckpointCommit> = {
             }
 
             message.isStart = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.deferrable = reader.bool();
             continue;
           }
         }
