@@ -55,6 +55,10 @@ export class DeliveryDispatcher {
     return this.readyCount + this.isolated.length > 0;
   }
 
+  get isEmpty(): boolean {
+    return !this.hasQueued && this.declined.isEmpty;
+  }
+
   /** Whether a consumer could take an event, but no event is ready. */
   get isStarved(): boolean {
     return (

@@ -79,6 +79,10 @@ export class GroupReadAhead {
     });
   }
 
+  get isAtEnd(): boolean {
+    return !this.feed.hasMore && this.deferred.size === 0;
+  }
+
   get lacksRoom(): boolean {
     return this.wantsEvents && !this.hasRoom;
   }

@@ -55,7 +55,7 @@ export class Runner {
     this.progress = new ProgressCommitter(group, options.term, options.append, options.deferred);
     this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
     this.leases = new DeliveryLeases(options.firstDelivery);
-    const plan = (): void => this.dispatchTask.schedule();
+    const plan = (): void => this.plan();
     this.dispatcher = new DeliveryDispatcher(
       { clock, leases: this.leases, plan },
       group.settings,
@@ -65,7 +65,7 @@ export class Runner {
     const { progress, dispatcher, leases } = this;
     const shared = { progress, dispatcher, signal: this.ending.signal, plan };
     const onReadFailed = (error: unknown): void => this.stop(toFlotillaError(error));
-    this.workingSet = new WorkingSet({ source: options, onReadFailed, ...shared });
+    this.workingSet = new WorkingSet({ source: options, onReadFailed, dispatch: () => this.dispatch(), ...shared });
     this.settlements = new Settlements({
       groupName: group.name,
       clock,
@@ -183,7 +183,7 @@ export class Runner {
     return {
       grant: (credit) => {
         member.credit = Math.min(member.credit + credit, LIMITS.groupMemberEvents);
-        this.dispatchTask.schedule();
+        this.plan();
       },
       settle: (settlement) => this.settlements.settle(member, settlement),
       isErased: (delivery) => this.leases.get(delivery)?.isErased === true,
@@ -222,6 +222,11 @@ export class Runner {
     this.workingSet.stop();
     for (const { port } of this.dispatcher.members) port.ended(reason);
     this.dispatcher.members.clear();
+  }
+
+  private plan(): void {
+    if (this.dispatcher.isEmpty) this.workingSet.wake();
+    else this.dispatchTask.schedule();
   }
 
   private dispatch(): void {

@@ -24,6 +24,7 @@ export interface WorkingSetOptions {
   readonly signal: AbortSignal;
   /** Schedules a dispatch. */
   readonly plan: () => void;
+  readonly dispatch: () => void;
   readonly onReadFailed: (error: unknown) => void;
 }
 
@@ -200,7 +201,9 @@ export class WorkingSet {
     const { erased } = this;
     this.erased = CounterSet.EMPTY;
     if (erased !== CounterSet.EMPTY) this.drop(({ key }) => erased.has(key), false);
-    this.options.plan();
+    // Without a delay, new events share a message with the other results of their commit.
+    if (this.readAhead.isAtEnd) this.options.dispatch();
+    else this.options.plan();
     this.schedulePositionCommit();
   }
 
