@@ -28,6 +28,7 @@ const SESSIONS: readonly Operation[] = [
   OPERATIONS.append,
   OPERATIONS.produce,
   OPERATIONS.multiplexProduce,
+  OPERATIONS.session,
   OPERATIONS.consume,
 ];
 

@@ -23,7 +23,23 @@ export const CLIENT_LIMITS = {
   /** The leader does not recommend a replica for reads if it lacks more committed records than this. */
   spreadLagRecords: 256,
 
-  // Multiplexed calls
+  // Sessions
+  /** Frames in one message. */
+  sessionFrames: 64,
+  /** A larger request or response is split into parts of this size, between which other calls get their turns. */
+  sessionPartBytes: MiB / 4,
+  /** No more is handed to the connection while this much is unwritten, because a later frame cannot overtake it. */
+  sessionWritingBytes: MiB / 2,
+  /** A session with at most this many calls does not wait for the rest of the event loop iteration before it sends. */
+  sessionFewCalls: 4,
+  /** A larger batch is sent over a separate connection. */
+  sessionBatchBytes: MiB / 16,
+  /** A client ends a session that has had no calls for this long, which frees one of the node's connections. */
+  sessionIdleMs: 15_000,
+  /** A client uses plain calls for this long after a node turned out not to support sessions. */
+  sessionProbeMs: 60_000,
+
+  // Multiplexed calls, in sessions and in the streams of MultiplexService
   /** Commands in one message. */
   multiplexCommands: 64,
   /** A node ends a stream whose client keeps sending commands while this many responses are queued for it. */
@@ -39,10 +55,6 @@ export const CLIENT_LIMITS = {
   multiplexReservedCalls: 8,
   /** Calls of one event stream that may wait in the client. */
   multiplexBacklogCalls: 1_048_576,
-  /** A client ends an unused stream after this time, because an open stream keeps its process alive. */
-  multiplexIdleMs: 100,
-  /** A client uses plain calls for this long after a node turned out not to support multiplexing. */
-  multiplexProbeMs: 60_000,
   /**
    * A multiplexed producer pauses while this many bytes are unacknowledged. A node queues up to twice as many for it.
    */

@@ -93,8 +93,8 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const inherited = INHERITED.get(options);
     const context = inherited ?? contextOf(options);
     const pool = inherited?.pool ?? new ConnectionPool(context);
-    pool.join(this);
-    const onConnected = (address: string): void => void this.members.connected(address);
+    pool.join(this.closing.signal);
+    const onConnected = (address: string): void => this.members.connected(address);
     this.context = Object.assign({}, context, {
       closing: this.closing.signal,
       workers: new Set<Promise<void>>(),
@@ -381,7 +381,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     if (stopping !== undefined) await stopping;
     this.closing.abort();
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
-    this.context.pool.leave(this, clientClosed());
+    this.context.pool.leave(this.closing.signal);
     await Promise.allSettled(this.context.workers ?? []);
   }
 

@@ -15,6 +15,7 @@ import { eventHandlers, produceHandler, readHandlers } from './event-handlers.js
 import { groupHandlers } from './group-handlers.js';
 import { multiplexHandlers } from './multiplex/multiplex-session.js';
 import { scheduleHandlers } from './schedule-handlers.js';
+import { sessionHandlers } from './session/server-session.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
 import { webhookHandlers } from './webhook-handlers.js';
 
@@ -28,6 +29,16 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   const legacy = new LegacyClients(foundedByA8c31cb);
   server.add(...legacy.events(eventHandlers(events)));
   server.add(proto.MultiplexServiceDefinition, multiplexHandlers(readHandlers(events), produceHandler(events)));
+  server.add(
+    proto.SessionServiceDefinition,
+    sessionHandlers({
+      ...eventHandlers(events),
+      ...groupHandlers(groups),
+      ...projectionHandlers(service.projections),
+      ...aggregateHandlers(service.aggregates),
+      ...clusterHandlers(cluster),
+    }),
+  );
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));

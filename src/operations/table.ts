@@ -90,7 +90,8 @@ export const OPERATIONS = {
     effect: 'read',
   },
   writeStatusEvents: { relayName: 'status.write', permission: 'admin', runsOn: 'stream-leader', effect: 'write' },
-  /** The calls inside `multiplex` and `multiplexProduce` are authorized individually. */
+  /** The calls inside `session`, `multiplex` and `multiplexProduce` are authorized individually. */
+  session: { rpc: 'SessionService/Session', permission: 'any', runsOn: 'local', effect: 'write' },
   multiplex: { rpc: 'MultiplexService/Multiplex', permission: 'any', runsOn: 'local', effect: 'read' },
   multiplexProduce: { rpc: 'MultiplexService/MultiplexProduce', permission: 'any', runsOn: 'local', effect: 'write' },
 

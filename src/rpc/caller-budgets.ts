@@ -67,13 +67,14 @@ export class ConnectionBudgets {
     const { share, budgets } = this.partOf(hasNone || account !== undefined ? principal : this.address);
     const most = hasNone ? LIMITS.unauthenticatedCalls : account && LIMITS.callsPerPrincipal;
     if (most !== undefined && share.calls >= most) return undefined;
-    const ofAddress = hasNone ? [this.partOf(`${principal} at ${this.address}`).share] : [];
-    if (ofAddress.some(({ calls }) => calls >= LIMITS.unauthenticatedCallsPerAddress)) return undefined;
+    const ofAddress = hasNone ? this.partOf(`${principal} at ${this.address}`).share : undefined;
+    if (ofAddress !== undefined && ofAddress.calls >= LIMITS.unauthenticatedCallsPerAddress) return undefined;
     const count = (calls: number): void => {
-      for (const each of [share, ...ofAddress]) each.calls += calls;
+      share.calls += calls;
+      if (ofAddress !== undefined) ofAddress.calls += calls;
     };
     count(1);
-    return { ended: () => count(-1), ...budgets };
+    return { ended: () => count(-1), inbound: budgets.inbound, unsent: budgets.unsent };
   }
 
   close(): void {

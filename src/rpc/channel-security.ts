@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
-import { invalidArgument, messageOf, present } from '../base/index.js';
+import { type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
 import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
 
 /**
@@ -38,6 +38,8 @@ export interface ChannelSecurity {
   readonly usesDefaultRoots?: true;
   /** @internal Replaces the network, for a store or test cluster in this process. */
   readonly route?: (address: string) => ChannelParts;
+  /** @internal Notified when a call within a session fails, which `route` cannot see. */
+  readonly onFailure?: (error: FlotillaError) => void;
   /** @internal The projection batches that are running. A test cluster waits for them before it skips time. */
   readonly runningBatches?: Set<object>;
 }

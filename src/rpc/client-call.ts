@@ -1,9 +1,14 @@
+import type { ClientHttp2Stream } from 'node:http2';
 import type { ClientDuplexStream, ClientReadableStream, Metadata, ServiceError } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.js';
+import { decodeMessage } from '../wire/index.js';
 import type { CallToken } from './call-token.js';
 import { CLUSTER_HEADER, type ClusterPin } from './cluster-pin.js';
+import { MESSAGE_BYTES_MAX } from './connections.js';
 import { type OnMessage, Outgoing, receiveAll } from './flow-control.js';
-import { gateReads } from './grpc-internals/index.js';
+import { encodeFramed, PREFIX_BYTES } from './framing.js';
+import { gateReads, type TransportCall, transportCallOf } from './grpc-internals/index.js';
+import type { RpcMethod } from './service.js';
 import { errorFromStatus, textOf } from './status.js';
 
 /**
@@ -96,7 +101,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   readonly ended: Promise<FlotillaError | undefined>;
   private readonly surface: ClientReadableStream<Response>;
   private readonly readAhead: ResponseReadAhead;
-  private failed: FlotillaError | undefined;
+  protected failed: FlotillaError | undefined;
   private stopReceiving: ((error: Error) => void) | undefined;
 
   constructor(surface: ClientReadableStream<Response>, { address, cluster, readAhead, signal, token }: CallParts) {
@@ -196,11 +201,17 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
 export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
   private readonly duplex: ClientDuplexStream<Request, Response>;
   private readonly outgoing: Outgoing<Request>;
+  private readonly method: RpcMethod;
+  private transport: TransportCall | undefined;
 
-  constructor(surface: ClientDuplexStream<Request, Response>, parts: CallParts) {
+  constructor(surface: ClientDuplexStream<Request, Response>, parts: CallParts, method: RpcMethod) {
     super(surface, parts);
     this.duplex = surface;
-    this.outgoing = new Outgoing<Request>(surface);
+    this.method = method;
+    this.outgoing = new Outgoing<Request>({ write: (message: Request, written) => this.write(message, written) });
+    surface.once('metadata', () => {
+      this.transport = transportCallOf(surface);
+    });
     surface.on('error', (error: ServiceError) => this.outgoing.break(callError(error, parts)));
   }
 
@@ -215,5 +226,47 @@ export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
   /** Half-closes the call. Responses continue to arrive. */
   end(): void {
     this.duplex.end();
+  }
+
+  /**
+   * Like `receive`, but faster and without backpressure. The server must send nothing before the first request, and
+   * that must wait for `onAccepted`, which gets no stream if the server is in this process.
+   */
+  receiveDirectly(
+    onAccepted: (stream: ClientHttp2Stream | undefined, clusterId: string | undefined) => void,
+    onMessage: (message: Response) => void,
+  ): Promise<void> {
+    const deliver = (framed: Buffer): void => {
+      try {
+        if (this.failed === undefined)
+          onMessage(decodeMessage(this.method.responseType, framed.subarray(PREFIX_BYTES)) as Response);
+      } catch (error) {
+        this.cancel(toFlotillaError(error));
+      }
+    };
+    this.onHeaders((header) => {
+      if (this.transport !== undefined) this.transport.tryPush = deliver;
+      if (this.failed === undefined) onAccepted(this.transport?.http2Stream, header(CLUSTER_HEADER));
+    });
+    return this.receive(onMessage);
+  }
+
+  /** Writes to the HTTP/2 stream, unless grpc-js still has earlier messages or has a failure to report. */
+  private write(message: Request, written: () => void): void {
+    const { duplex } = this;
+    const stream = this.transport?.http2Stream;
+    const framed = stream?.writable && duplex.writable && duplex.writableLength === 0 && this.tryEncode(message);
+    if (framed) stream.write(framed, written);
+    else duplex.write(message, written);
+  }
+
+  private tryEncode(message: Request): Buffer | undefined {
+    try {
+      const framed = encodeFramed(this.method.requestType, message);
+      return framed.byteLength <= MESSAGE_BYTES_MAX ? framed : undefined;
+    } catch {
+      // grpc-js fails in the same way, and ends the call with the error.
+      return undefined;
+    }
   }
 }

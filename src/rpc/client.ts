@@ -154,11 +154,12 @@ export class RpcClient<Service extends RpcService> {
     options: CallOptions = {},
   ): ClientDuplex<RequestOf<Service, Name>, ResponseOf<Service, Name>> {
     const { path, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(this.service, name, options);
-    const { requestType } = present(this.service.methods[name], name);
+    const definition = present(this.service.methods[name], name);
+    const { requestType } = definition;
     const memory = requestMemory();
     const encode = (request: RequestOf<Service, Name>): Buffer => encodeMessage(requestType, request as never, memory);
     const surface = this.client.makeBidiStreamRequest(path, encode, decode, ...more);
-    return this.counted(new ClientDuplex(surface, parts));
+    return this.counted(new ClientDuplex(surface, parts, definition));
   }
 
   /**

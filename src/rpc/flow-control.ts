@@ -1,4 +1,4 @@
-import type { Readable } from 'node:stream';
+import type { EventEmitter } from 'node:events';
 import { WeightedSemaphore } from '../async/index.js';
 import { FlotillaError, LIMITS } from '../base/index.js';
 
@@ -13,7 +13,7 @@ export type OnMessage<Message> = (message: Message) => Promise<void> | undefined
  * `failure` returns the error that ended the stream, if any.
  */
 export function receiveAll<Message>(
-  source: Readable,
+  source: EventEmitter & { pause(): unknown; resume(): unknown },
   onMessage: OnMessage<Message>,
   onBroken: (listener: (error: Error) => void) => void,
   failure: () => Error | undefined = () => undefined,
@@ -52,6 +52,7 @@ export function receiveAll<Message>(
       else pending.then(() => settle(failure()), settle);
     });
     source.on('data', onData);
+    if (!settled) source.resume();
   });
 }
 

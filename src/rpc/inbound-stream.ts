@@ -22,12 +22,10 @@ import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
 import type { UnsentResponses } from './flow-control.js';
+import { PREFIX_BYTES } from './framing.js';
 import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
 import { rejectStream, resetStream, withCode } from './status.js';
-
-/** The gRPC message prefix: a compression flag and the length. */
-const PREFIX_BYTES = 5;
 
 /** Node's memory overhead for each chunk of a message. */
 const PIECE_OVERHEAD_BYTES = 256;
@@ -189,6 +187,17 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.stream.sendTrailers(withCode(headers));
   }
 
+  get isWritable(): boolean {
+    return this.stream.writable;
+  }
+
+  /** Takes the placeholders away from grpc-js, which would spend several promises and ticks on passing each one on. */
+  bypassingGrpc(): this {
+    this.removeAllListeners('data').removeAllListeners('end');
+    if (this.state === 'end-emitted') this.state = 'ended';
+    return this;
+  }
+
   /** Returns undefined if the next message may be handled now, or a promise. Peer calls never wait behind clients. */
   turn(): Promise<void> | undefined {
     const { admits, scheduler, connection } = this.options;
@@ -293,7 +302,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   private onEnd(): void {
-    if (this.state !== 'open') return;
+    // A reset also ends the stream's input, which must not look like a normal end.
+    if (this.state !== 'open' || this.stream.aborted) return;
     const { length } = this.messages;
     if (this.prefixBytes > 0) {
       this.reject('INVALID_ARGUMENT', 'the request ends within a message');

@@ -80,6 +80,8 @@ export interface Nesting {
   begin(): () => void;
   /** Runs a step when the event loop has time, because a lost connection can end thousands of calls at once. */
   paced(step: () => void): void;
+  /** Runs `listener` once the server waits for its calls to end. Returns a function to unsubscribe. */
+  onClosing(listener: () => void): () => void;
 }
 
 interface InboundOptions extends ConnectionBudgetOptions {
@@ -114,6 +116,8 @@ export class Inbound {
   private readonly onAnswered: OnCallCompleted | undefined;
   private readonly onConnected: OnConnected | undefined;
   private readonly expiries = new CallExpiries((stream) => this.reauthenticateCall(stream));
+  private readonly closingListeners = new Set<() => void>();
+  private isClosing = false;
   private lastStream = 0;
 
   constructor({
@@ -192,7 +196,17 @@ export class Inbound {
       end();
       throw tooManyCalls('this connection');
     };
-    return { inbound: budget, begin, paced: (step) => this.scheduler.enqueue(session, step) };
+    const onClosing: Nesting['onClosing'] = (listener) => {
+      if (this.isClosing) listener();
+      else this.closingListeners.add(listener);
+      return () => void this.closingListeners.delete(listener);
+    };
+    return { inbound: budget, begin, onClosing, paced: (step) => this.scheduler.enqueue(session, step) };
+  }
+
+  announceClosing(): void {
+    this.isClosing = true;
+    for (const listener of this.closingListeners) listener();
   }
 
   private onSession(session: ServerHttp2Session): void {

@@ -20,6 +20,9 @@ export { MESSAGE_BYTES_MAX } from './connections.js';
 export type { OnMessage } from './flow-control.js';
 export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
+export { serialise } from './service.js';
+export { FrameQueue, Outbox, type OutboxOptions } from './session/outbox.js';
+export { CARRIED, type CarriedMethod, frameOf, NO_PAYLOAD, SESSION_HEADER, weightOf } from './session/protocol.js';
 export { isUnknownMethod } from './status.js';
 export { TokenSource } from './token-source.js';
 export {

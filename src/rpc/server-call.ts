@@ -19,7 +19,8 @@ import {
   present,
   UNAUTHENTICATED_CALLER,
 } from '../base/index.js';
-import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
+import { type OnMessage, Outgoing, ResponseSender, receiveAll, type UnsentResponses } from './flow-control.js';
+import { encodeFramed } from './framing.js';
 import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
 import { allowSilence } from './keepalive.js';
@@ -76,6 +77,14 @@ export interface DuplexStream<Request, Response> extends ServerStream<Response> 
 export interface NestedCalls<Response> extends Nesting {
   /** Replaces the stream's `send`, and counts against the memory budget for unsent responses. */
   readonly responses: ResponseStream<Response>;
+  /** That budget, for a handler that uses `write` and does its own accounting. */
+  readonly unsent: UnsentResponses;
+  /** Sends a message without backpressure, after the headers. `written` may never run if the stream has broken. */
+  write(message: Response, written: () => void): void;
+  /** Ends the stream at once, discarding its unsent responses. */
+  reset(): void;
+  /** Runs `listener` when the stream has closed, however it ended. */
+  onClosed(listener: () => void): void;
   /** Decodes a request of the method with this path, under that method's limits. May return a promise. */
   decode(method: string, bytes: Buffer): unknown;
   /** Logs the failure of a nested call. Returns the error to send to the caller. */
@@ -208,6 +217,7 @@ class Call implements CallContext {
 /** The state shared by all calls of one method. */
 export interface CallSupport {
   readonly inbound: Inbound;
+  readonly definition: RpcMethod;
   readonly decoder: RequestDecoder;
   /** The decoders of all methods, by path. */
   readonly decoders: ReadonlyMap<string, RequestDecoder>;
@@ -290,8 +300,16 @@ function budgetedResponses(call: Call, surface: SurfaceCall & Writable, support:
 }
 
 function nestedCalls(call: Call, surface: SurfaceCall & Writable, support: CallSupport): NestedCalls<unknown> {
+  const nesting = support.inbound.nestingIn(surface.metadata);
+  const stream = present(support.inbound.streamOf(surface.metadata), 'an open call has a stream');
   return {
-    ...support.inbound.nestingIn(surface.metadata),
+    ...nesting,
+    unsent: stream.unsent,
+    write: (message, written) => {
+      if (stream.isWritable) stream.write(encodeFramed(support.definition.responseType, message), written);
+    },
+    reset: () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
+    onClosed: (listener) => void stream.once('close', listener),
     responses: budgetedResponses(call, surface, support),
     decode: (method, bytes) =>
       present(support.decoders.get(method), method).decode({ bytes, compression: undefined, refusal: undefined }),
@@ -315,7 +333,7 @@ function duplexCall(handler: AnyHandler, support: CallSupport): handleBidiStream
       send: (response) => outgoing.send(response),
       receive: (onMessage) => {
         const next = (): ReturnType<OnMessage<unknown>> => receiveOne(inbound, support.decoder, onMessage);
-        return receiveAll(surface, () => inbound?.turn()?.then(next) ?? next(), onBroken);
+        return receiveAll(inbound?.bypassingGrpc() ?? surface, () => inbound?.turn()?.then(next) ?? next(), onBroken);
       },
     };
     void settle(call, surface, outgoing, () => handler(stream, call, () => nestedCalls(call, surface, support)));

@@ -120,9 +120,9 @@ export class RpcServer {
       const decoder = new RequestDecoder(path, method, schema, largeRequests);
       decoders.set(path, decoder);
       const encode = (response: unknown): Buffer => serialise(method.responseType, response);
-      const support = { inbound, decoder, decoders, onInternalError, onAnswered, encode };
+      const support = { inbound, decoder, decoders, onInternalError, onAnswered, encode, definition: method };
       implementation[key] = toGrpcHandler(handlers[key], method, support);
-      this.local.add({ path, definition: method, handler: handlers[key], ...support });
+      this.local.add({ path, handler: handlers[key], ...support });
       const { requestStream, responseStream } = method;
       const admits = forNodes ? 'nodes' : open.includes(key) ? 'everybody' : 'callers';
       inbound.add(path, { requestStream, responseStream, standard: false, admits });
@@ -166,6 +166,7 @@ export class RpcServer {
     this.setServing(false);
     this.local.close();
     this.listener?.stop();
+    this.inbound.announceClosing();
     // The callback is unreliable: since Node.js 24, it fires immediately even with calls in flight.
     this.server.tryShutdown(() => undefined);
     await this.listener?.connectionsEnded(graceMs);

@@ -25,6 +25,7 @@ export class MemoryNetwork {
     };
     return {
       headers: {},
+      onFailure,
       runningBatches: this.runningBatches,
       route: (address) => localChannel({ from: name, address, onFailure, target: () => this.serverAt(address, from) }),
     };

@@ -89,7 +89,7 @@ test('after a conflict, a command reloads its state with a confirmed read', asyn
 /** Like {@link start}, with enough reads for the client to learn that its node is the leader. */
 async function startAtLeader() {
   const started = await start();
-  started.node.targets = { replicas: [], isLeader: true, isBusy: false };
+  started.node.targets = { replicas: [], isLeader: true, isBusy: false, leader: '' };
   while (!started.node.reads.at(-1)?.listTargets) await started.counter.read();
   started.node.reads.length = 1;
   return started;

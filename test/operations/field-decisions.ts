@@ -56,6 +56,8 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ListScheduledRequest: { target: 'stream', checked: 'globs after', narrows: 'limit' },
   GetScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
   CancelScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
+  SessionRequest: { checked: 'frames' },
+  SessionFrame: { checked: 'method payload', transport: 'call_id kind credit_bytes' },
   MultiplexRequest: { checked: 'commands' },
   CallCommand: { checked: 'get read', transport: 'call_id cancel credit_bytes' },
   MultiplexProduceRequest: { checked: 'commands' },

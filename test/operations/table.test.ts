@@ -14,7 +14,7 @@ const namesWhere = (matches: (operation: Operation) => unknown): string[] =>
  * listed must require `admin` for everything.
  */
 const PERMISSIONS = {
-  any: 'changePassword createToken listMembers multiplex multiplexProduce',
+  any: 'changePassword createToken listMembers multiplex multiplexProduce session',
   peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
   monitor: 'getActivity getDiagnostics getDiskUsage getNodeReport getStatus',
   'append, scoped': 'append cancelScheduled findReceipt openProducer produce publish',
@@ -64,7 +64,7 @@ test('each operation requires the reviewed permission', () => {
 test('every RPC that changes something is audited, except the routine work of clients', () => {
   assert.deepEqual(
     namesWhere(({ rpc, effect, permission, audit }) => rpc && effect !== 'read' && permission !== 'peer' && !audit),
-    words(`acquireProjection append consume multiplexProduce openProducer produce publish saveSnapshot
+    words(`acquireProjection append consume multiplexProduce openProducer produce publish saveSnapshot session
       updateProjection`),
   );
 });

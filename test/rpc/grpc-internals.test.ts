@@ -130,3 +130,24 @@ test('queued requests that reuse one encoding buffer arrive intact', async (cont
     bodies.map(() => true),
   );
 });
+
+test('a duplex call exposes its HTTP/2 stream, and passes each response to `tryPush`', async (context) => {
+  const { client } = await startFixture(context, {
+    produce: (stream, call) => {
+      call.sendHeaders();
+      return stream.receive(({ requestId }) => stream.send({ requestId, outcome: undefined }));
+    },
+  });
+  const call = client.duplex('produce');
+  const seen: unknown[] = [];
+  await call.receiveDirectly(
+    (stream) => {
+      // This listener runs after that of grpc-js, whose own path would deliver the response on a later tick.
+      stream?.once('data', () => seen.push('data'));
+      void call.send(produceRequest(7));
+      call.end();
+    },
+    ({ requestId }) => seen.push(requestId),
+  );
+  assert.deepEqual(seen, ['7', 'data']);
+});

@@ -1,9 +1,18 @@
 import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
 import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
-import { type MethodNames, probeError, type RequestOf, type ResponseOf, type RpcService } from '../../rpc/index.js';
+import {
+  CARRIED,
+  isUnknownMethod,
+  type MethodNames,
+  probeError,
+  type RequestOf,
+  type ResponseOf,
+  type RpcService,
+} from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { requireNodeSupport, type VersionReport } from './learned-version.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
+import { carriedMethodOf } from './session/client-session.js';
 import { linkSignals } from './signals.js';
 
 export interface RetryOptions extends AttemptOptions {
@@ -71,7 +80,8 @@ export function callWithRetry<Service extends RpcService, Name extends MethodNam
   const shouldRetry: RetryOptions['shouldRetry'] = (failure, waitedMs) =>
     (!isRead && operation.effect !== 'write' && failure.uncertain) || options.shouldRetry?.(failure, waitedMs) === true;
   return withRetry(context, { ...options, isRead, shouldRetry }, async (retry) => {
-    if (!isRead || needed !== undefined) await probeNode(context, retry, options, needed);
+    if (!isRead || (needed !== undefined && !context.pool.activeVersion.has(needed)))
+      await probeNode(context, retry, options, needed);
     const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
     const timeoutMs = isRead ? retry.attemptTimeoutMs() : Math.min(retry.writeTimeoutMs(), limitMs);
     return await callNode(context, retry.address, service, name, request, { timeoutMs, signal });
@@ -113,7 +123,7 @@ export async function fetchVersions(
   return versions;
 }
 
-/** Makes one attempt, over a pooled connection. */
+/** Makes one attempt, within the session if that carries the method, or else over a pooled connection. */
 export async function callNode<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   { pool, closing }: ClientContext,
   address: string,
@@ -122,6 +132,14 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
   request: RequestOf<Service, Name>,
   call: AttemptLimits,
 ): Promise<ResponseOf<Service, Name>> {
+  const method = carriedMethodOf(service, name);
+  // `listMembers` is the probe before a write, and must test the connection that the write will use.
+  const session = method === undefined || method === CARRIED.listMembers ? undefined : pool.session(address);
+  try {
+    if (session !== undefined) return await session.unaryOf(service, name, request, call, closing);
+  } catch (error) {
+    if (!isUnknownMethod(toFlotillaError(error))) throw error;
+  }
   const connection = pool.connection(address, 'calls');
   const { signal, release } = linkSignals([closing, call.signal]);
   try {

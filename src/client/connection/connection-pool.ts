@@ -1,25 +1,29 @@
 import { setMaxListeners } from 'node:events';
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
+import { LIMITS, toFlotillaError } from '../../base/index.js';
+import { CARRIED, type CarriedMethod, type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
-import { connected } from './connected.js';
+import { type DuplexCall, type DuplexEvents, dedicatedCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { LearnedVersion } from './learned-version.js';
-import { refreshMembersDuring } from './member-discovery.js';
-import { Multiplexer } from './multiplexer.js';
-import { openDedicatedCall, type ProduceCall, type ProduceCallEvents } from './produce-call.js';
-import { ProduceMultiplexer } from './produce-multiplexer.js';
+import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
+import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
+import { ClientSession } from './session/client-session.js';
+import { SessionDuplex } from './session/session-duplex.js';
 
 /**
- * Each lane has one connection per node, so that bulk data does not queue in front of small responses. `calls`: gets
- * and other calls with one response. `reads`: reads that are probably small. `bulk`: tails, scans, listings, backups.
- * `appends`: multiplexed producers. `publishes`: non-durable events.
+ * Each kind of session has one connection per node, so that bulk data does not queue in front of small messages.
+ * `main`: all steady work. `scans`: reads that are probably large. `batches`: the large appends of a shared pool.
  */
-export type Lane = 'calls' | 'reads' | 'bulk' | 'appends' | 'publishes';
+export type SessionKind = 'main' | 'scans' | 'batches';
 
-export type Connection = RpcClient<typeof proto.MultiplexServiceDefinition>;
+/**
+ * The connections for plain calls. `calls`: calls with one response. `bulk`: listings, backups, and scans of a node
+ * without sessions. `reads`: small reads of such a node. `publishes`: non-durable events.
+ */
+export type Lane = 'calls' | 'reads' | 'bulk' | 'publishes';
+
+export type Connection = RpcClient<typeof proto.EventServiceDefinition>;
 
 /** Keepalive settings, which determine how quickly a paused or disconnected node is detected. */
 export const KEEPALIVE = {
@@ -39,12 +43,13 @@ interface PoolContext {
   readonly closing: AbortSignal;
 }
 
-interface Slot {
-  readonly connection: Connection;
-  multiplexer?: Multiplexer;
-  producers?: ProduceMultiplexer;
-  /** Set if the node does not support multiplexing. Multiplexing is not tried again before this time. */
-  plainUntilMs?: number;
+/** What the pool has for one address. */
+interface NodeLinks {
+  readonly sessions: Partial<Record<SessionKind, ClientSession>>;
+  readonly lanes: Map<Lane, Connection>;
+  readonly crowd: { busy: number };
+  /** Set if the node does not support sessions. They are not tried again before this time. */
+  plainUntilMs: number;
 }
 
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
@@ -52,16 +57,10 @@ export class ConnectionPool {
   readonly firstContact: FirstContact;
   readonly activeVersion = new LearnedVersion();
   private readonly context: PoolContext;
-  private readonly lanes: Record<Lane, Map<string, Slot>> = {
-    calls: new Map(),
-    reads: new Map(),
-    bulk: new Map(),
-    appends: new Map(),
-    publishes: new Map(),
-  };
-  /** Includes multiplexers that accept no new calls but still serve earlier ones. */
-  private readonly multiplexers = new Set<Multiplexer | ProduceMultiplexer>();
-  private readonly clients = new Set<object>();
+  private readonly nodes = new Map<string, NodeLinks>();
+  /** Includes sessions that accept no new calls but still serve earlier ones. */
+  private readonly sessions = new Set<ClientSession>();
+  private readonly clients = new Set<AbortSignal>();
   private readonly closing = new AbortController();
 
   constructor({ hosts, cluster }: Omit<PoolContext, 'closing'>) {
@@ -70,110 +69,139 @@ export class ConnectionPool {
     this.firstContact = new FirstContact(this.context);
   }
 
-  /** Keeps the pool open until the client has left. */
-  join(client: object): void {
-    this.clients.add(client);
+  /** Keeps the pool open until the client has left. `closing` cancels the client's reads and unary calls. */
+  join(closing: AbortSignal): void {
+    this.clients.add(closing);
+    closing.addEventListener('abort', () => {
+      for (const session of this.sessions) session.cancelCallsOf(closing);
+    });
   }
 
+  /** When the last client leaves, each connection closes after its remaining calls. */
+  leave(closing: AbortSignal): void {
+    this.clients.delete(closing);
+    if (this.clients.size > 0) return;
+    this.closing.abort();
+    for (const [address, node] of this.nodes) this.forget(address, node);
+  }
+
+  /** A connection for plain calls. */
   connection(address: string, lane: Lane): Connection {
-    return this.slot(address, lane).connection;
-  }
-
-  /** Returns false if the node was recently found not to support multiplexing. */
-  mayMultiplex(address: string, lane: Lane): boolean {
-    const untilMs = this.lanes[lane].get(address)?.plainUntilMs;
-    return untilMs === undefined || performance.now() >= untilMs;
-  }
-
-  multiplexer(address: string, lane: Lane, connectTimeoutMs: number): Multiplexer {
-    const slot = this.slot(address, lane);
-    if (slot.multiplexer?.acceptsCalls === true) return slot.multiplexer;
-    const { connection } = slot;
-    const stream = connection.duplex('multiplex');
-    const multiplexer = new Multiplexer(address, stream);
-    slot.multiplexer = multiplexer;
-    refreshMembersDuring(this.context, connection, stream);
-    // The timeout starts on the next event loop turn, because the application may spend this one issuing thousands of
-    // calls.
-    const ready = nextTurn().then(() => connected(connection, stream, connectTimeoutMs));
-    void this.supervise(slot, multiplexer, multiplexer.run(ready));
-    return multiplexer;
+    const { lanes } = this.nodeAt(address);
+    const connection = lanes.get(lane) ?? this.connect(address, lane);
+    if (this.closing.signal.aborted) connection.close();
+    else lanes.set(lane, connection);
+    return connection;
   }
 
   /**
-   * Opens a Produce call, which is multiplexed if the pool is shared or the caller sends many small batches, so that
-   * they share messages. An older node gets one message per batch. Rejects with UNREACHABLE or the node's error.
+   * Returns a session, on which the caller must start a call at once, or undefined if the node is known to need plain
+   * calls. If a call fails with `isUnknownMethod`, that has just become known.
    */
+  session(address: string, kind: SessionKind = 'main'): ClientSession | undefined {
+    const node = this.nodeAt(address);
+    const known = node.sessions[kind];
+    if (known?.acceptsCalls === true) return known;
+    if (performance.now() < node.plainUntilMs || this.closing.signal.aborted) return undefined;
+    const refresh = (): void => void (session.isReading && tryRefreshMembers(this.context, session));
+    const timer = setInterval(refresh, MEMBER_REFRESH_MS).unref();
+    const session: ClientSession = new ClientSession(address, {
+      cluster: this.context.cluster,
+      isBulk: kind !== 'main',
+      minTimeoutMs: () => Math.min(this.firstContact.minTimeoutMs, LIMITS.clientOverdueMsMax),
+      onClosed: (failure) => {
+        clearInterval(timer);
+        this.sessions.delete(session);
+        if (failure !== undefined && isUnknownMethod(failure))
+          node.plainUntilMs = performance.now() + LIMITS.sessionProbeMs;
+      },
+    });
+    node.sessions[kind] = session;
+    this.sessions.add(session);
+    return session;
+  }
+
+  /** Returns a session that the client already has with the node, for a call that is not worth opening one. */
+  existingSession(address: string): ClientSession | undefined {
+    const { main, scans } = this.nodeAt(address).sessions;
+    return [main, scans].find((session) => session?.acceptsCalls);
+  }
+
+  /** Opens a Produce call. Rejects with UNREACHABLE or the node's error. */
   async produce(
     address: string,
     timeoutMs: number,
     events: ProduceCallEvents,
-    hasSmallBatches = false,
+    isOrdered: boolean,
   ): Promise<ProduceCall> {
-    if ((hasSmallBatches || this.clients.size > 1) && this.mayMultiplex(address, 'appends')) {
-      try {
-        return await this.produceMultiplexer(address).open(timeoutMs, events);
-      } catch (error) {
-        if (!isUnknownMethod(toFlotillaError(error))) throw error;
-      }
+    const open = (session: ClientSession | undefined, to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> => {
+      if (session !== undefined) return duplexIn(session, CARRIED.produce, timeoutMs, to);
+      const client = new RpcClient(proto.EventServiceDefinition, address, {
+        cluster: this.context.cluster,
+        ...KEEPALIVE,
+      });
+      return dedicatedCall(client, client.duplex('produce'), timeoutMs, to);
+    };
+    const main = this.session(address);
+    const call = new ProduceCall((to) => open(main, to), {
+      events,
+      isOrdered,
+      crowd: this.clients.size > 1 ? this.nodeAt(address).crowd : { busy: 0 },
+      // A plain call needs one copy less, but the clients of many streams must not need a connection each.
+      openBulk: main && ((to) => open(this.clients.size > 1 ? this.session(address, 'batches') : undefined, to)),
+    });
+    try {
+      await call.opened;
+      return call;
+    } catch (error) {
+      if (main === undefined || !isUnknownMethod(toFlotillaError(error))) throw error;
+      return await this.produce(address, timeoutMs, events, isOrdered);
     }
-    return await openDedicatedCall(address, { cluster: this.context.cluster, ...KEEPALIVE }, timeoutMs, events);
+  }
+
+  /** Starts a Consume call. If it fails to open with `isUnknownMethod`, the next one will be a plain call. */
+  consume(
+    address: string,
+    timeoutMs: number,
+    events: DuplexEvents<proto.ConsumeResponse>,
+  ): DuplexCall<proto.ConsumeRequest> {
+    const session = this.session(address);
+    if (session !== undefined) return duplexIn(session, CARRIED.consume, timeoutMs, events);
+    // The pings of grpc-js would time out while a handler blocks the process.
+    const options = { keepaliveTimeMs: -1, cluster: this.context.cluster };
+    const client = new RpcClient(proto.GroupServiceDefinition, address, options);
+    return dedicatedCall(client, client.duplex('consume'), timeoutMs, events);
   }
 
   /**
-   * Call this after a failed call. Without it, grpc-js would redial a dead node forever and reject calls between two
-   * dials.
+   * Call this after a failed plain call. Without it, grpc-js would redial a dead node forever and reject calls between
+   * two dials.
    */
   dropIfBroken(connection: Connection): void {
     if (connection.isReady) return;
-    for (const slots of Object.values(this.lanes))
-      if (slots.get(connection.address)?.connection === connection) slots.delete(connection.address);
+    const { lanes } = this.nodeAt(connection.address);
+    for (const [lane, known] of lanes) if (known === connection) lanes.delete(lane);
     connection.close();
   }
 
-  /** When the last client leaves, all connections close and multiplexed calls fail with `reason`. */
-  leave(client: object, reason: FlotillaError): void {
-    this.clients.delete(client);
-    if (this.clients.size > 0) return;
-    this.closing.abort();
-    for (const multiplexer of this.multiplexers) multiplexer.close(reason);
-    for (const slots of Object.values(this.lanes)) {
-      for (const { connection } of slots.values()) connection.close();
-      slots.clear();
-    }
-  }
-
-  private produceMultiplexer(address: string): ProduceMultiplexer {
-    const slot = this.slot(address, 'appends');
-    if (slot.producers?.acceptsCalls === true) return slot.producers;
-    slot.producers = new ProduceMultiplexer(address, slot.connection.duplex('multiplexProduce'));
-    void this.supervise(slot, slot.producers, slot.producers.run());
-    return slot.producers;
-  }
-
-  private async supervise(
-    slot: Slot,
-    multiplexer: Multiplexer | ProduceMultiplexer,
-    ended: Promise<FlotillaError>,
-  ): Promise<void> {
-    this.multiplexers.add(multiplexer);
-    const failure = await ended;
-    this.multiplexers.delete(multiplexer);
-    if (isUnknownMethod(failure)) slot.plainUntilMs = performance.now() + LIMITS.multiplexProbeMs;
-    else this.dropIfBroken(slot.connection);
-    multiplexer.close(failure);
-  }
-
-  private slot(address: string, lane: Lane): Slot {
-    const slots = this.lanes[lane];
-    const known = slots.get(address);
+  private nodeAt(address: string): NodeLinks {
+    const known = this.nodes.get(address);
     if (known !== undefined) return known;
-    const { cluster, hosts, closing } = this.context;
-    for (const [other, { connection }] of slots) {
-      if (slots.size < LIMITS.clientHosts || hosts.all.includes(other)) continue;
-      slots.delete(other);
-      connection.close();
-    }
+    for (const [other, node] of this.nodes)
+      if (this.nodes.size >= LIMITS.clientHosts && !this.context.hosts.all.includes(other)) this.forget(other, node);
+    const node: NodeLinks = { sessions: {}, lanes: new Map(), crowd: { busy: 0 }, plainUntilMs: 0 };
+    this.nodes.set(address, node);
+    return node;
+  }
+
+  private forget(address: string, { sessions, lanes }: NodeLinks): void {
+    this.nodes.delete(address);
+    for (const session of Object.values(sessions)) session.retire();
+    for (const connection of lanes.values()) connection.close();
+  }
+
+  private connect(address: string, lane: Lane): Connection {
+    const { cluster } = this.context;
     const { keepaliveTimeMs, keepaliveTimeoutMs } = lane === 'reads' || lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE;
     const options = {
       keepaliveTimeMs,
@@ -186,9 +214,16 @@ export class ConnectionPool {
       pingsWhenIdle: lane === 'publishes',
       cluster,
     };
-    const slot = { connection: new RpcClient(proto.MultiplexServiceDefinition, address, options) };
-    if (closing.aborted) slot.connection.close();
-    else slots.set(address, slot);
-    return slot;
+    return new RpcClient(proto.EventServiceDefinition, address, options);
   }
+}
+
+function duplexIn<Request, Response>(
+  session: ClientSession,
+  method: CarriedMethod,
+  timeoutMs: number,
+  events: DuplexEvents<Response>,
+): DuplexCall<Request> {
+  const terms = { method, connectTimeoutMs: timeoutMs, timeoutMs, closing: undefined };
+  return session.start(new SessionDuplex<Request, Response>(session, terms, events));
 }

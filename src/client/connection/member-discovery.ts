@@ -4,7 +4,7 @@ import { proto } from '../../wire/index.js';
 import type { Hosts } from './hosts.js';
 
 /** How often the member list is refreshed, on new and long-lived connections alike. */
-const MEMBER_REFRESH_MS = 10_000;
+export const MEMBER_REFRESH_MS = 10_000;
 
 type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;
 
@@ -17,6 +17,7 @@ interface DiscoveryContext {
 interface PooledContext extends DiscoveryContext {
   readonly pool: {
     connection(address: string, lane: 'calls'): Connection;
+    existingSession(address: string): Connection | undefined;
     dropIfBroken(connection: Connection): void;
   };
 }
@@ -30,12 +31,17 @@ export class MemberDiscovery {
     this.context = context;
   }
 
-  async connected(address: string): Promise<void> {
-    if (performance.now() < this.learnAgainMs) return;
+  connected(address: string): void {
+    if (performance.now() >= this.learnAgainMs) void this.learnFrom(address);
+  }
+
+  private async learnFrom(address: string): Promise<void> {
+    const { pool } = this.context;
     this.learnAgainMs = performance.now() + MEMBER_REFRESH_MS;
-    const connection = this.context.pool.connection(address, 'calls');
+    const session = pool.existingSession(address);
+    const connection = session ?? pool.connection(address, 'calls');
     if (await tryRefreshMembers(this.context, connection)) return;
-    this.context.pool.dropIfBroken(connection);
+    if (session === undefined) pool.dropIfBroken(connection);
     // Let the next call retry the discovery.
     this.learnAgainMs = 0;
   }

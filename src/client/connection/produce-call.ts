@@ -1,66 +1,191 @@
-import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import { type ConnectionOptions, RpcClient } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
-import { connected } from './connected.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { MESSAGE_BYTES_MAX } from '../../rpc/index.js';
+import { failureFromProto, failureToProto, type proto } from '../../wire/index.js';
+import type { DuplexCall, DuplexEvents } from './duplex-call.js';
 
-export interface ProduceCallEvents {
-  onResponse(response: proto.ProduceResponse): void;
-  /** Called once, unless the call was closed or never opened. */
-  onEnd(failure: FlotillaError | undefined): void;
+export type ProduceCallEvents = DuplexEvents<proto.ProduceResponse>;
+
+export interface ProduceCallOptions {
+  readonly events: ProduceCallEvents;
+  /** Whether the node must receive the batches in the order in which they were sent. */
+  readonly isOrdered: boolean;
+  /** The number of producers that await responses from this node. Shared by all of them. */
+  readonly crowd: { busy: number };
+  /** Opens a separate call for large batches. Undefined if the first call has a connection to itself. */
+  readonly openBulk: ((events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>) | undefined;
 }
 
-/** One Produce call, on its own connection or on a shared one. */
-export interface ProduceCall {
-  /** Whether many other producers are waiting for responses on the same connection. */
-  readonly isCrowded: boolean;
-  /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */
-  send(request: proto.ProduceRequest, written: () => void): void;
-  /** Ends the call. Nothing is reported afterwards. */
-  close(): void;
+interface Route {
+  readonly call: DuplexCall<proto.ProduceRequest>;
+  isOpen: boolean;
+  inFlight: number;
 }
 
-/** How long a node has to end a closed call before it is cancelled. */
-const CLOSE_GRACE_MS = 1000;
+interface HeldBatch {
+  readonly request: proto.ProduceRequest;
+  readonly written: () => void;
+  readonly sinceMs: number;
+}
 
-/** Opens a Produce call on a dedicated connection. */
-export async function openDedicatedCall(
-  address: string,
-  options: ConnectionOptions,
-  timeoutMs: number,
-  events: ProduceCallEvents,
-): Promise<ProduceCall> {
-  const client = new RpcClient(proto.EventServiceDefinition, address, options);
-  const call = client.duplex('produce');
-  try {
-    await connected(client, call, timeoutMs);
-  } catch (error) {
-    call.cancel();
-    client.close();
-    throw error;
+/** An oversized message would end a shared session for all of its calls. */
+const BODY_BYTES_MAX = MESSAGE_BYTES_MAX - LIMITS.messageSlackBytes;
+
+/** An ordered producer keeps to the bulk route for this long after a large batch, because each change drains it. */
+const BULK_LINGER_MS = 1000;
+
+/**
+ * A producer's calls to one node, which act as one. Small batches use the session, and large ones a separate connection
+ * that opens on demand. An ordered producer changes between them only when it has nothing in flight.
+ */
+export class ProduceCall {
+  private readonly options: ProduceCallOptions;
+  private readonly main: Route;
+  private bulk: Route | undefined;
+  /** Batches that wait for their route. The caller limits their number. */
+  private readonly held: HeldBatch[] = [];
+  private bulkUntilMs = 0;
+  /** A route on which the node rejects all further batches to preserve their order. They must not get around that. */
+  private refusing: Route | undefined;
+  /** Set once a route has ended. It is reported after the responses on the other route. */
+  private ending: { readonly failure: FlotillaError | undefined } | undefined;
+  private isBusy = false;
+  private isClosed = false;
+
+  constructor(open: (events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>, options: ProduceCallOptions) {
+    this.options = options;
+    this.main = this.routeOver(open);
+    this.main.isOpen = true;
   }
-  let isOver = false;
-  const ended = (failure?: FlotillaError): void => {
-    if (isOver) return;
-    isOver = true;
-    client.close();
-    events.onEnd(failure);
-  };
-  call
-    .receive((response) => (isOver ? undefined : events.onResponse(response)))
-    .then(
-      () => ended(),
-      (error: unknown) => ended(toFlotillaError(error)),
+
+  /** Nothing may be sent before this resolves. */
+  get opened(): Promise<void> {
+    return this.main.call.opened;
+  }
+
+  /** Whether many other producers are waiting for responses from the same node. */
+  get isCrowded(): boolean {
+    return this.options.crowd.busy >= LIMITS.multiplexCrowdedCalls;
+  }
+
+  /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */
+  send(request: proto.ProduceRequest, written: () => void): void {
+    const route = this.options.isOrdered && this.held.length > 0 ? undefined : this.routeFor(request);
+    if (route === undefined) this.held.push({ request, written, sinceMs: performance.now() });
+    else this.sendOn(route, request, written);
+  }
+
+  /** Ends the call. Nothing is reported afterwards. */
+  close(): void {
+    this.isClosed = true;
+    this.setBusy(false);
+    this.main.call.close();
+    this.bulk?.call.close();
+  }
+
+  private get inFlight(): number {
+    return this.main.inFlight + (this.bulk?.inFlight ?? 0);
+  }
+
+  /** Returns undefined if the batch must wait. */
+  private routeFor({ packed }: proto.ProduceRequest): Route | undefined {
+    const { isOrdered, openBulk } = this.options;
+    if (this.ending !== undefined || this.isClosed) return undefined;
+    if (this.refusing !== undefined) return this.refusing;
+    const isLarge = (packed?.body.byteLength ?? 0) > LIMITS.sessionBatchBytes;
+    if (isLarge && openBulk !== undefined) this.bulk ??= this.openBulk(openBulk);
+    const { main, bulk } = this;
+    if (bulk === undefined) return main;
+    if (isLarge) this.bulkUntilMs = performance.now() + BULK_LINGER_MS;
+    else if (!isOrdered || (bulk.inFlight === 0 && performance.now() >= this.bulkUntilMs)) return main;
+    return bulk.isOpen && !(isOrdered && main.inFlight > 0) ? bulk : undefined;
+  }
+
+  private sendOn(route: Route, request: proto.ProduceRequest, written: () => void): void {
+    route.inFlight++;
+    this.setBusy(true);
+    const bytes = request.packed?.body.byteLength ?? 0;
+    if (bytes <= BODY_BYTES_MAX) {
+      route.call.send(request, written);
+      return;
+    }
+    const message = `the batch of ${bytes} bytes exceeds the limit of ${BODY_BYTES_MAX}`;
+    const outcome = {
+      $case: 'failure',
+      value: failureToProto(new FlotillaError('MESSAGE_TOO_LARGE', message)),
+    } as const;
+    queueMicrotask(() => this.isClosed || this.answered(route, { requestId: request.requestId, outcome }));
+  }
+
+  private sendHeld(): void {
+    for (let next = this.held[0]; next !== undefined; next = this.held[0]) {
+      const route = this.routeFor(next.request);
+      if (route === undefined) return;
+      this.held.shift();
+      this.sendOn(route, aged(next), next.written);
+    }
+  }
+
+  private openBulk(open: NonNullable<ProduceCallOptions['openBulk']>): Route {
+    const route = this.routeOver(open);
+    route.call.opened.then(
+      () => {
+        route.isOpen = true;
+        this.sendHeld();
+      },
+      (error: unknown) => this.ended(route, toFlotillaError(error)),
     );
-  return {
-    isCrowded: false,
-    send: (request, written) => void call.send(request, written),
-    close() {
-      if (isOver) return;
-      isOver = true;
-      call.end();
-      const goodbye = setTimeout(() => call.cancel(), CLOSE_GRACE_MS);
-      void call.ended.then(() => clearTimeout(goodbye));
-      client.close();
-    },
-  };
+    return route;
+  }
+
+  private routeOver(open: NonNullable<ProduceCallOptions['openBulk']>): Route {
+    const call = open({
+      onResponse: (response) => this.answered(route, response),
+      onEnd: (failure) => this.ended(route, failure),
+    });
+    const route: Route = { call, isOpen: false, inFlight: 0 };
+    return route;
+  }
+
+  private answered(route: Route, response: proto.ProduceResponse): void {
+    const { outcome } = response;
+    if (outcome?.$case !== 'leader') route.inFlight--;
+    if (outcome?.$case === 'failure' && this.options.isOrdered) {
+      const { retryable, uncertain } = failureFromProto(outcome.value);
+      if (retryable || uncertain) this.refusing = route;
+    }
+    this.setBusy(this.inFlight > 0);
+    this.options.events.onResponse(response);
+    if (this.ending === undefined) this.sendHeld();
+    else this.endIfDrained();
+  }
+
+  private ended(route: Route, failure: FlotillaError | undefined): void {
+    const earlier = this.ending?.failure;
+    // The failure of one route says nothing about the batches that the other has lost.
+    const isAmbiguous =
+      this.ending !== undefined && (earlier?.code !== failure?.code || earlier?.reason !== failure?.reason);
+    const why = 'the connections to the node ended before all batches were answered';
+    this.ending = { failure: isAmbiguous ? new FlotillaError('OUTCOME_UNKNOWN', why, { cause: failure }) : failure };
+    route.inFlight = 0;
+    this.endIfDrained();
+  }
+
+  private endIfDrained(): void {
+    if (this.isClosed || this.inFlight > 0) return;
+    this.close();
+    this.options.events.onEnd(this.ending?.failure);
+  }
+
+  private setBusy(isBusy: boolean): void {
+    this.options.crowd.busy += Number(isBusy) - Number(this.isBusy);
+    this.isBusy = isBusy;
+  }
+}
+
+/** The node subtracts the age of a resent batch from the time at which its call opened, so the wait must be added. */
+function aged({ request, sinceMs }: HeldBatch): proto.ProduceRequest {
+  const { producer } = request;
+  if (producer === undefined || producer.firstSentMsAgo === 0) return request;
+  const firstSentMsAgo = producer.firstSentMsAgo + Math.ceil(performance.now() - sinceMs);
+  return { ...request, producer: { ...producer, firstSentMsAgo } };
 }

@@ -22,6 +22,8 @@ const WARMING_INTERVAL = 4;
 
 /** The list of replicas is requested after this many reads, so that a client with few reads never spreads them. */
 const READS_PER_LISTING = 32;
+/** The first list comes sooner, because it also names the leader. */
+const READS_BEFORE_FIRST_LISTING = 8;
 const LISTING_INTERVAL_MS = 1000;
 const LISTING_LIFETIME_MS = 5000;
 
@@ -32,10 +34,10 @@ const LISTING_LIFETIME_MS = 5000;
 export class ReadSpreader {
   private home = targetAt('');
   private replicas: readonly ReadTarget[] = [];
-  private listing: Omit<proto.ReadTargets, 'replicas'> = { isLeader: false, isBusy: false };
+  private listing: Omit<proto.ReadTargets, 'replicas'> = { isLeader: false, isBusy: false, leader: '' };
   private listedMs = Number.NEGATIVE_INFINITY;
   private refreshedMs = Number.NEGATIVE_INFINITY;
-  private readsSinceRefresh = 0;
+  private readsSinceRefresh = READS_PER_LISTING - READS_BEFORE_FIRST_LISTING;
   private concurrentReads = 0;
 
   get isHomeBusy(): boolean {
@@ -74,6 +76,12 @@ export class ReadSpreader {
     this.replicas = kept;
     this.listing = listing ?? this.listing;
     this.listedMs = nowMs;
+  }
+
+  /** Returns the leader if it is another node than the home node, and is worth probing. */
+  leaderToFollow(nowMs: number): ReadTarget | undefined {
+    const leader = this.replicas.find(({ address }) => address === this.listing.leader);
+    return leader !== undefined && leader.state !== 'probing' && nowMs >= leader.avoidedUntilMs ? leader : undefined;
   }
 
   /** Returns the least loaded node. Calls `probe` for replicas that are needed but have not been reached yet. */

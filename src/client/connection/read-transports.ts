@@ -1,6 +1,7 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { FEATURES, type Feature, OPERATIONS, requirementOf } from '../../operations/index.js';
+import { LIMITS, toFlotillaError } from '../../base/index.js';
+import { FEATURES, OPERATIONS, requirementOf, versionHas } from '../../operations/index.js';
 import {
+  CARRIED,
   isUnknownMethod,
   type MethodNames,
   type RequestOf,
@@ -8,14 +9,15 @@ import {
   type RpcService,
   responseTimeoutError,
 } from '../../rpc/index.js';
-import { decodeMessage, proto } from '../../wire/index.js';
+import { proto } from '../../wire/index.js';
 import { fetchVersions } from './call-with-retry.js';
 import { connected } from './connected.js';
 import type { Lane } from './connection-pool.js';
 import { requireNodeSupport } from './learned-version.js';
 import { refreshMembersDuring } from './member-discovery.js';
 import type { ClientContext } from './retry-state.js';
-import { cancelOnAbort, linkSignals } from './signals.js';
+import { RequestCall } from './session/session-call.js';
+import { linkSignals } from './signals.js';
 
 /** One attempt at a read, on one node. */
 export interface ReadAttempt {
@@ -31,78 +33,90 @@ export interface ReadAttempt {
 export interface Responses<Response> {
   /** Resolves with undefined at the end. */
   next(): Promise<Response | undefined>;
+  /** Takes the next response if it has already arrived, which saves a promise. */
+  buffered?(): Response | undefined;
   /** Must be called when the attempt is over, however it ended. */
   close(): void;
 }
 
-/** Reads events over the node's shared stream, or with a plain call if the node is too old to have one. */
-export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
-  const needed = requirementOf(OPERATIONS.read, request);
-  // `latest` needs no extra request, because a node that lacks it also rejects the shared stream.
-  if (needed === undefined || needed === FEATURES.latest || attempt.context.pool.activeVersion.has(needed))
-    return openEvents(attempt, request);
-  let opened: Responses<proto.ReadResponse> | undefined;
-  return {
-    async next() {
-      if (opened === undefined) await requireSupport(attempt, needed);
-      opened ??= openEvents(attempt, request);
-      return await opened.next();
-    },
-    close: () => opened?.close(),
-  };
+/** Reads events within a session, or with a plain call if the node is too old to have one. */
+export function eventResponses(
+  attempt: ReadAttempt,
+  request: proto.ReadRequest,
+  lane = laneOf(request),
+): Responses<proto.ReadResponse> {
+  return new EventResponses(attempt, request, lane);
 }
 
-/**
- * Checks that the node supports the request. An older node would ignore the new terms of a filter and return too many
- * events.
- */
-async function requireSupport(
-  { context, address, beginTimeoutMs, signals }: ReadAttempt,
-  needed: Feature,
-): Promise<void> {
-  const { signal, release } = linkSignals(signals);
-  try {
-    const call = { timeoutMs: beginTimeoutMs, signal };
-    requireNodeSupport(address, await fetchVersions(context, address, call), needed);
-  } finally {
-    release();
+class EventResponses implements Responses<proto.ReadResponse> {
+  private readonly attempt: ReadAttempt;
+  private readonly request: proto.ReadRequest;
+  private readonly lane: Lane;
+  private call: RequestCall<proto.ReadResponse> | undefined;
+  private plain: Responses<proto.ReadResponse> | undefined;
+
+  constructor(attempt: ReadAttempt, request: proto.ReadRequest, lane: Lane) {
+    const { context, address, connectTimeoutMs, beginTimeoutMs: timeoutMs } = attempt;
+    this.attempt = attempt;
+    this.request = request;
+    this.lane = lane;
+    // A node with sessions knows every field of the request, and checks the cluster's version itself.
+    const session = context.pool.session(address, lane === 'bulk' ? 'scans' : 'main');
+    if (session === undefined) return;
+    const terms = { method: CARRIED.read, connectTimeoutMs, timeoutMs, closing: context.closing };
+    const windowBytes = lane === 'bulk' ? LIMITS.readWindowBytes : LIMITS.readAheadBytes;
+    this.call = new RequestCall(session, terms, request, windowBytes);
+    this.call.stream = request.stream;
+    session.start(this.call).cancelOnAbort(attempt.signals);
+  }
+
+  buffered(): proto.ReadResponse | undefined {
+    return this.call?.buffered();
+  }
+
+  next(): Promise<proto.ReadResponse | undefined> {
+    if (this.call === undefined) return this.nextPlain();
+    return this.call.next().catch((error: unknown) => {
+      if (!isUnknownMethod(toFlotillaError(error))) throw error;
+      this.call = undefined;
+      return this.nextPlain();
+    });
+  }
+
+  close(): void {
+    this.call?.cancel();
+    this.plain?.close();
+  }
+
+  private async nextPlain(): Promise<proto.ReadResponse | undefined> {
+    const { attempt, lane } = this;
+    if (this.plain === undefined) {
+      const request = await forOlderNode(attempt, this.request);
+      this.plain = plainResponses(attempt, proto.EventServiceDefinition, 'read', request, { lane, beginsAtOnce: true });
+    }
+    return await this.plain.next();
   }
 }
 
-function openEvents(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
-  const { context, address, connectTimeoutMs, beginTimeoutMs: timeoutMs } = attempt;
-  const lane = laneOf(request);
-  const openPlain = (): Responses<proto.ReadResponse> =>
-    plainResponses(
-      attempt,
-      proto.EventServiceDefinition,
-      'read',
-      { ...request, snapshotKey: '' },
-      { lane, beginsAtOnce: true },
-    );
-  // A node without multiplexing would ignore `latest` and return every event.
-  if (!request.latest && !context.pool.mayMultiplex(address, lane)) return openPlain();
-  const windowBytes = lane === 'bulk' ? LIMITS.readWindowBytes : LIMITS.readAheadBytes;
-  const call = context.pool
-    .multiplexer(address, lane, connectTimeoutMs)
-    .start({ action: { $case: 'read', value: request }, windowBytes, timeoutMs });
-  cancelOnAbort(call, [context.closing, ...attempt.signals]);
-  let plain: Responses<proto.ReadResponse> | undefined;
-  const fallBack = (failure: FlotillaError): Promise<proto.ReadResponse | undefined> => {
-    if (!isUnknownMethod(failure)) throw failure;
-    if (request.latest)
-      throw new FlotillaError('UPGRADE_NEEDED', `latest: ${address} does not support it; upgrade to 0.2.0 or later`);
-    plain = openPlain();
-    return plain.next();
-  };
-  return {
-    next: () => plain?.next() ?? call.next().then(decodeResponse, fallBack),
-    close: () => (plain === undefined ? call.cancel() : plain.close()),
-  };
-}
-
-function decodeResponse(bytes: Uint8Array | undefined): proto.ReadResponse | undefined {
-  return bytes && decodeMessage(proto.ReadResponse, bytes);
+/**
+ * Checks that the node supports the request, because it would ignore `latest` or the new terms of a filter and return
+ * too many events. A snapshot is optional, and came with the same release as `latest`.
+ */
+async function forOlderNode(
+  { context, address, beginTimeoutMs, signals }: ReadAttempt,
+  request: proto.ReadRequest,
+): Promise<proto.ReadRequest> {
+  const needed = requirementOf(OPERATIONS.read, request);
+  const wanted = needed ?? (request.snapshotKey === '' ? undefined : FEATURES.latest);
+  if (wanted === undefined || context.pool.activeVersion.has(wanted)) return request;
+  const { signal, release } = linkSignals(signals);
+  try {
+    const versions = await fetchVersions(context, address, { timeoutMs: beginTimeoutMs, signal });
+    if (needed !== undefined) requireNodeSupport(address, versions, needed);
+    return versionHas(versions.highestVersion, wanted) ? request : { ...request, snapshotKey: '' };
+  } finally {
+    release();
+  }
 }
 
 /** A read of at most this many events counts as small. */

@@ -48,53 +48,11 @@ export async function* resumableRead<Response, Item>(
   begin: () => ResumableRead<Response, Item>,
   stop?: AbortSignal,
 ): AsyncGenerator<Item, void, undefined> {
-  const read = begin();
-  const signals = [read.signal, stop];
-  const retry = new RetryState(context, { isRead: true, signal: read.signal, stop });
-  /** The node that just timed out after the extended wait for an election. */
-  let waitedAt: string | undefined;
-  while (!read.complete) {
-    retry.throwIfStopped();
-    const { address } = retry;
-    const beginTimeoutMs = retry.attemptTimeoutMs(
-      waitedAt !== undefined && waitedAt !== address ? 1 : FIRST_RESPONSE_TIMEOUT_FACTOR,
-    );
-    const responses = read.open({
-      context,
-      address,
-      connectTimeoutMs: retry.attemptTimeoutMs(),
-      beginTimeoutMs,
-      signals,
-    });
-    let isAccepted = false;
-    let failure: FlotillaError | undefined;
-    try {
-      for (let response = await responses.next(); response !== undefined; response = await responses.next()) {
-        const item = read.take(response, address);
-        if (!isAccepted) retry.recordResponse();
-        isAccepted = true;
-        if (item !== undefined) {
-          yield item;
-          // Record progress after the yield, so that time spent in the application does not count against the timeout.
-          retry.progress();
-        }
-        retry.throwIfStopped();
-        if (read.complete) return;
-      }
-      read.ended?.();
-    } catch (error) {
-      if (error instanceof CallbackFailure) throw error.cause;
-      failure = toFlotillaError(error);
-    } finally {
-      responses.close();
-    }
-    if (read.complete) return;
-    failure ??= new FlotillaError('UNREACHABLE', `${address} ended the read`);
-    waitedAt = waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? address : undefined;
-    const override = read.afterFailure?.(failure);
-    if (override === 'at once') continue;
-    await retry.failed(failure, override);
-    read.onReconnect?.(failure);
+  const cursor = new ReadCursor(context, begin(), stop);
+  try {
+    for (let item = await cursor.next(); item !== undefined; item = await cursor.next()) yield item;
+  } finally {
+    cursor.close();
   }
 }
 
@@ -104,5 +62,89 @@ export async function readEach<Response, Item>(
   read: ResumableRead<Response, Item>,
   take: (item: Item) => unknown,
 ): Promise<void> {
-  for await (const item of resumableRead(context, () => read)) if (take(item) === false) return;
+  const cursor = new ReadCursor(context, read, undefined);
+  try {
+    let item = await cursor.next();
+    while (item !== undefined && take(item) !== false) item = await cursor.next();
+  } finally {
+    cursor.close();
+  }
+}
+
+/** The attempts of one read. */
+class ReadCursor<Response, Item> {
+  private readonly context: ClientContext;
+  private readonly read: ResumableRead<Response, Item>;
+  private readonly signals: ReadAttempt['signals'];
+  private readonly retry: RetryState;
+  private responses: Responses<Response> | undefined;
+  private isAccepted = false;
+  /** The node that just timed out after the extended wait for an election. */
+  private waitedAt: string | undefined;
+
+  constructor(context: ClientContext, read: ResumableRead<Response, Item>, stop: AbortSignal | undefined) {
+    this.context = context;
+    this.read = read;
+    this.signals = [read.signal, stop];
+    this.retry = new RetryState(context, { isRead: true, signal: read.signal, stop });
+  }
+
+  /** Resolves with undefined at the end. */
+  async next(): Promise<Item | undefined> {
+    const { read, retry } = this;
+    // Progress is recorded only now, so that time in the application does not count against the timeout.
+    if (this.isAccepted) retry.progress();
+    while (!read.complete) {
+      retry.throwIfStopped();
+      this.responses ??= this.open();
+      let failure: FlotillaError | undefined;
+      try {
+        const response = this.responses.buffered?.() ?? (await this.responses.next());
+        if (response !== undefined) {
+          const item = this.take(response);
+          if (item !== undefined) return item;
+          continue;
+        }
+        read.ended?.();
+      } catch (error) {
+        if (error instanceof CallbackFailure) throw error.cause;
+        failure = toFlotillaError(error);
+      }
+      this.close();
+      if (!read.complete) await this.recover(failure);
+    }
+    return undefined;
+  }
+
+  close(): void {
+    this.responses?.close();
+    this.responses = undefined;
+  }
+
+  private open(): Responses<Response> {
+    const { context, retry, signals, waitedAt } = this;
+    const { address } = retry;
+    const beginTimeoutMs = retry.attemptTimeoutMs(
+      waitedAt !== undefined && waitedAt !== address ? 1 : FIRST_RESPONSE_TIMEOUT_FACTOR,
+    );
+    this.isAccepted = false;
+    return this.read.open({ context, address, connectTimeoutMs: retry.attemptTimeoutMs(), beginTimeoutMs, signals });
+  }
+
+  private take(response: Response): Item | undefined {
+    const item = this.read.take(response, this.retry.address);
+    if (!this.isAccepted) this.retry.recordResponse();
+    this.isAccepted = true;
+    return item;
+  }
+
+  private async recover(cause: FlotillaError | undefined): Promise<void> {
+    const { read, retry } = this;
+    const failure = cause ?? new FlotillaError('UNREACHABLE', `${retry.address} ended the read`);
+    this.waitedAt = this.waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? retry.address : undefined;
+    const override = read.afterFailure?.(failure);
+    if (override === 'at once') return;
+    await retry.failed(failure, override);
+    read.onReconnect?.(failure);
+  }
 }

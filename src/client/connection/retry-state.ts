@@ -7,7 +7,9 @@ import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
 import type { ReadSpreader } from './read-spreader.js';
-import { pause, throwIfAborted } from './signals.js';
+import { clientClosed, pause, throwIfAborted } from './signals.js';
+
+export { clientClosed };
 
 /** The state shared by all calls of a client. */
 export interface ClientContext {
@@ -202,10 +204,6 @@ export class RetryState {
       this.bestFailure?.code !== 'FOREIGN_NODE';
     return isFound ? timeoutMs : connectTimeoutMs;
   }
-}
-
-export function clientClosed(): FlotillaError {
-  return new FlotillaError('CANCELLED', 'the client is closed');
 }
 
 /** Whether the error means that no response arrived. Any error that a node returned earlier is more informative. */

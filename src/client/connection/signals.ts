@@ -1,6 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
 import { optionsCheck } from '../option-check.js';
-import type { MultiplexedCall } from './multiplexed-call.js';
 
 /** Options that every call accepts. */
 export interface CallOptions {
@@ -100,6 +99,6 @@ export function pause(ms: number, signals: Signals): Promise<void> {
   });
 }
 
-export function cancelOnAbort(call: MultiplexedCall, signals: Signals): void {
-  call.onEnd = onAbort(signals, () => call.cancel(new FlotillaError('CANCELLED', STOPPED)));
+export function clientClosed(): FlotillaError {
+  return new FlotillaError('CANCELLED', 'the client is closed');
 }

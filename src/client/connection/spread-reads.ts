@@ -1,4 +1,5 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { avoid, type ReadTarget } from './read-spreader.js';
 import { eventResponses, laneOf, type ReadAttempt, type Responses } from './read-transports.js';
@@ -45,6 +46,10 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     this.target.inFlight++;
   }
 
+  buffered(): Response {
+    return this.hasBegun ? this.responses.buffered?.() : undefined;
+  }
+
   next(): Promise<Response> {
     const next = this.responses.next();
     const isFirst = !this.hasBegun;
@@ -59,7 +64,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
   }
 
   private openAtHome(): Responses<proto.ReadResponse> {
-    return eventResponses(this.attempt, this.asks ? { ...this.request, listTargets: true } : this.request);
+    return eventResponses(this.attempt, this.asks ? { ...this.request, listTargets: true } : this.request, 'reads');
   }
 
   /**
@@ -82,8 +87,12 @@ class SpreadRead implements Responses<proto.ReadResponse> {
   }
 
   private recordTargets(response: Response): Response {
-    if (response?.content?.$case === 'started')
-      this.attempt.context.spreader.listed(this.home, response.content.value.targets, performance.now());
+    if (response?.content?.$case !== 'started') return response;
+    const { context } = this.attempt;
+    context.spreader.listed(this.home, response.content.value.targets, performance.now());
+    const leader = context.spreader.leaderToFollow(performance.now());
+    if (leader !== undefined && this.request.consistency !== proto.Consistency.LOCAL)
+      void moveHome(context, this.home, leader);
     return response;
   }
 
@@ -106,16 +115,29 @@ class SpreadRead implements Responses<proto.ReadResponse> {
   }
 }
 
+/** Makes the leader the home node if it can be reached, because a follower must ask it to confirm each read. */
+async function moveHome(context: ClientContext, home: ReadTarget, leader: ReadTarget): Promise<void> {
+  await probe(context, leader);
+  if (leader.state === 'usable' && context.hosts.preferred === home.address) context.hosts.prefer(leader.address);
+}
+
 /** Connects in the background, because a replica's address may be unreachable from here, as in a container network. */
 async function probe({ pool, closing }: ClientContext, replica: ReadTarget): Promise<void> {
   replica.state = 'probing';
-  const connection = pool.connection(replica.address, 'reads');
+  const { address } = replica;
+  const session = pool.session(address);
   try {
     const call = { timeoutMs: LIMITS.clientSpreadMs, signal: closing };
-    await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call);
+    await (session ?? pool.connection(address, 'reads')).unaryOf(
+      proto.ClusterServiceDefinition,
+      'listMembers',
+      {},
+      call,
+    );
     replica.state = 'usable';
-  } catch {
-    pool.dropIfBroken(connection);
-    avoid(replica, performance.now());
+  } catch (error) {
+    if (session === undefined) pool.dropIfBroken(pool.connection(address, 'reads'));
+    if (session !== undefined && isUnknownMethod(toFlotillaError(error))) replica.state = 'unknown';
+    else avoid(replica, performance.now());
   }
 }

@@ -1,12 +1,13 @@
+import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { type ClientDuplex, RpcClient, responseTimeoutError } from '../../rpc/index.js';
-import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
+import { isUnknownMethod, responseTimeoutError } from '../../rpc/index.js';
+import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../wire/index.js';
 import { whenActive } from '../connection/active-version.js';
-import { connected } from '../connection/connected.js';
+import type { DuplexCall, DuplexEvents } from '../connection/duplex-call.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type AppendOptions, termsOf } from '../produce/append-options.js';
@@ -68,8 +69,13 @@ export class ConsumerSession {
   private defersCommits = false;
   ackTimeoutMs = 0;
   private readonly context: ClientContext;
-  private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
-  private readonly call: ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
+  private readonly address: string;
+  private call: DuplexCall<proto.ConsumeRequest> | undefined;
+  private endWith: (reason: FlotillaError) => void = () => undefined;
+  /** Resolves with the reason why the call ended. */
+  private readonly ended = new Promise<FlotillaError>((resolve) => {
+    this.endWith = resolve;
+  });
   private readonly requests = new Map<string, PendingRequest>();
   private readonly batches = new Map<Verb, Batch>();
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
@@ -85,12 +91,7 @@ export class ConsumerSession {
 
   constructor(context: ClientContext, address: string) {
     this.context = context;
-    // FailureDetector replaces the pings of grpc-js, which would time out while a handler blocks the process.
-    this.client = new RpcClient(proto.GroupServiceDefinition, address, {
-      keepaliveTimeMs: -1,
-      cluster: context.cluster,
-    });
-    this.call = this.client.duplex('consume');
+    this.address = address;
   }
 
   get stream(): string {
@@ -107,24 +108,29 @@ export class ConsumerSession {
     timeoutMs: number,
     events: ConsumerSessionEvents,
   ): Promise<FlotillaError> {
-    const { context, client: connection, call } = this;
-    refreshMembersDuring(context, connection, call);
-    let reason = new FlotillaError('UNREACHABLE', `${connection.address} ended the consumer session`);
+    const { context, address, ended } = this;
+    // Handlers run in the async context of their worker, not in that of whichever call opened the shared connection.
+    const scope = new AsyncResource('FlotillaConsumer');
     try {
-      await connected(connection, call, timeoutMs);
+      const call = await this.open(timeoutMs, {
+        onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events),
+        onEnd: (failure) =>
+          this.endWith(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
+      });
+      refreshMembersDuring(context, call.connection, { ended });
       this.failureDetector = new FailureDetector({
         context,
-        connection,
+        connection: call.connection,
         probe: () => this.probe(),
         onTick: () => this.expire(),
-        onLost: (why) => call.cancel(why),
+        onLost: (why) => this.cancel(why),
       });
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
-      void call.send({ request: { $case: 'join', value }, credit: 0 });
-      await call.receive((message) => void this.receive(message, events));
+      call.send({ request: { $case: 'join', value }, credit: 0 });
     } catch (error) {
-      reason = toFlotillaError(error);
+      this.endWith(toFlotillaError(error));
     }
+    const reason = await ended;
     this.close(reason);
     events.closed(reason);
     return reason;
@@ -145,7 +151,7 @@ export class ConsumerSession {
 
   /** Ends the session after its last settlements are confirmed, or after a timeout. */
   async leave(): Promise<void> {
-    const cancel = (): void => this.call.cancel(new FlotillaError('CANCELLED', 'the consumer was stopped'));
+    const cancel = (): void => this.cancel(new FlotillaError('CANCELLED', 'the consumer was stopped'));
     if (this.state !== 'stopping') return cancel();
     const timer = setTimeout(cancel, LIMITS.workerLeaveMs);
     // Once the cancellation is confirmed, all deliveries that were in flight have arrived and been released.
@@ -153,9 +159,9 @@ export class ConsumerSession {
     this.flush();
     if (this.state === 'stopping') {
       this.state = 'leaving';
-      this.call.end();
+      this.call?.end();
     }
-    await this.call.ended;
+    await this.ended;
     clearTimeout(timer);
   }
 
@@ -198,6 +204,27 @@ export class ConsumerSession {
     const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
     const sending = { stream: this.context.stream, cause: event, keepsEvents: options !== undefined };
     return await traceSend(sending, events, (traced) => this.sendResponse(id, traced, options));
+  }
+
+  private async open(
+    timeoutMs: number,
+    events: DuplexEvents<proto.ConsumeResponse>,
+    mayFallBack = true,
+  ): Promise<DuplexCall<proto.ConsumeRequest>> {
+    const call = this.context.pool.consume(this.address, timeoutMs, events);
+    this.call = call;
+    try {
+      await call.opened;
+      return call;
+    } catch (error) {
+      if (!mayFallBack || !isUnknownMethod(toFlotillaError(error))) throw error;
+      return await this.open(timeoutMs, events, false);
+    }
+  }
+
+  private cancel(reason: FlotillaError): void {
+    this.endWith(reason);
+    this.call?.close();
   }
 
   private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
@@ -284,8 +311,8 @@ export class ConsumerSession {
     const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
     const cutoffMs = (this.failureDetector?.runningMs ?? 0) - timeoutMs;
     if (cutoffMs <= 0) return;
-    const late = (): FlotillaError => responseTimeoutError(this.client.address, timeoutMs);
-    if (this.state === 'joining') this.call.cancel(late());
+    const late = (): FlotillaError => responseTimeoutError(this.address, timeoutMs);
+    if (this.state === 'joining') this.cancel(late());
     for (const [requestId, { sentMs, resolve }] of this.requests) {
       if (sentMs >= cutoffMs) return;
       this.requests.delete(requestId);
@@ -304,7 +331,7 @@ export class ConsumerSession {
     }
     this.batches.clear();
     const credit = this.takeCredit();
-    if (credit > 0) void this.call.send({ request: undefined, credit });
+    if (credit > 0) this.call?.send({ request: undefined, credit });
   }
 
   private async sendBatch(verb: Verb, ids: readonly number[]): Promise<Failures> {
@@ -341,7 +368,7 @@ export class ConsumerSession {
     const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
     return new Promise((resolve) => {
       this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
-      void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
+      this.call?.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
     });
   }
 
@@ -351,8 +378,7 @@ export class ConsumerSession {
     for (const { resolve } of this.requests.values())
       resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', UNCONFIRMED, { cause }) });
     this.requests.clear();
-    this.call.cancel();
-    this.client.close();
+    this.call?.close();
   }
 }
 

@@ -52,7 +52,7 @@ export class RpcProduceLink implements ProduceLink {
     timeoutMs: number,
     context: LinkContext,
     events: ProduceLinkEvents,
-    hasSmallBatches = false,
+    isIndependent = false,
   ): Promise<ProduceLink> {
     const link = new RpcProduceLink(address, context, events);
     link.call = await context.pool.produce(
@@ -62,7 +62,7 @@ export class RpcProduceLink implements ProduceLink {
         onResponse: (response) => link.onResponse(response),
         onEnd: (failure) => link.onEnd(failure),
       },
-      hasSmallBatches,
+      !isIndependent,
     );
     return link;
   }

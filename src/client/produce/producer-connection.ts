@@ -302,6 +302,9 @@ export class ProducerConnection {
     this.options.onFailedAttempt(error);
     this.options.hosts.failed(address);
     this.pause(this.backOff.nextMs());
+    if (error.code === 'FOREIGN_NODE') this.onForeignNode(error);
+    // A rejection proves that the address is right.
+    if (error.code !== 'UNREACHABLE' && !error.uncertain) this.searchEndsMs = Number.POSITIVE_INFINITY;
     this.unreachableBecause ??= error;
     if (this.searchLeftMs > 0) return;
     const reason = unreachableError(this.options.hosts, this.unreachableBecause, this.options.connectTimeoutMs);

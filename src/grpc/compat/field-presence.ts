@@ -8,7 +8,8 @@ import type { RpcService } from '../../rpc/index.js';
 type RequestType = RpcService['methods'][string]['requestType'];
 type Reader = Parameters<RequestType['decode']>[0];
 
-const presentFields = new WeakMap<object, ReadonlySet<number>>();
+/** Lists a request's fields on demand, because only those of 0.1.0 clients are ever needed. */
+const presentFields = new WeakMap<object, () => number[]>();
 
 /**
  * Returns `service` with a decoder for `method` that records which fields were sent. With `nestedField`, it records the
@@ -24,8 +25,10 @@ export function trackingPresence<Service extends RpcService>(
     const start = reader.pos;
     const request = definition.requestType.decode(reader) as object;
     const end = reader.pos;
-    reader.pos = start;
-    presentFields.set(request, new Set(fieldNumbers(reader, end, nestedField)));
+    presentFields.set(request, () => {
+      reader.pos = start;
+      return [...fieldNumbers(reader, end, nestedField)];
+    });
     return request;
   };
   const requestType = { ...definition.requestType, decode };
@@ -34,7 +37,7 @@ export function trackingPresence<Service extends RpcService>(
 
 /** Whether a request decoded by {@link trackingPresence} contained this field. */
 export function wasSent(request: object, field: number): boolean {
-  return presentFields.get(request)?.has(field) === true;
+  return presentFields.get(request)?.().includes(field) === true;
 }
 
 function* fieldNumbers(reader: Reader, end: number, nestedField?: number): Generator<number> {

@@ -73,7 +73,7 @@ export class LegacyClients {
   }
 
   private isExplicit(request: object, field: number, call: CallContext): boolean {
-    return wasSent(request, field) && sendsOptionalZeros(call, this.releaseOf(call));
+    return sendsOptionalZeros(call, this.releaseOf(call)) && wasSent(request, field);
   }
 
   private releaseOf(call: CallContext): LegacyRelease | undefined {

@@ -2,8 +2,8 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import type { CallContext, DuplexStream, NestedCalls } from '../../rpc/index.js';
 import { failureToProto, type proto } from '../../wire/index.js';
+import { CALL_ENDED, type DuplexCarrier, decodeCharged, NestedDuplex, owned } from '../session/nested-duplex.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
-import { ProduceCall, type ProduceCarrier, tooManyBatches } from './produce-call.js';
 import { ResponseQueue } from './response-queue.js';
 
 /** The handler of EventService.Produce. */
@@ -24,10 +24,10 @@ const PRODUCE = '/flotilla.v1.EventService/Produce';
 /** The estimated size of a response. */
 const RESPONSE_BYTES = 256;
 
-const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
+type ProduceCall = NestedDuplex<proto.ProduceRequest, proto.ProduceResponse>;
 
 /** Runs the calls of one MultiplexProduce stream. */
-export class MultiplexProduceSession implements ProduceCarrier {
+export class MultiplexProduceSession implements DuplexCarrier<proto.ProduceRequest, proto.ProduceResponse> {
   private readonly options: SessionOptions;
   private readonly responseQueue: ResponseQueue<proto.ProduceAnswer>;
   private readonly calls = new Map<number, ProduceCall>();
@@ -63,19 +63,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
   }
 
   decode(bytes: Buffer): proto.ProduceRequest | Promise<proto.ProduceRequest> {
-    const { inbound, decode } = this.options.nested;
-    // A large request is decoded on another thread, which detaches its buffer.
-    const { byteLength } = bytes;
-    let request: unknown;
-    try {
-      if (!inbound.take(byteLength)) throw tooManyBatches();
-      request = decode(PRODUCE, bytes);
-    } finally {
-      if (!(request instanceof Promise)) inbound.release(byteLength);
-    }
-    return request instanceof Promise
-      ? request.finally(() => inbound.release(byteLength))
-      : (request as proto.ProduceRequest);
+    return decodeCharged(this.options.nested, PRODUCE, bytes) as proto.ProduceRequest | Promise<proto.ProduceRequest>;
   }
 
   respond(callId: number, value: proto.ProduceResponse): Promise<void> | undefined {
@@ -115,7 +103,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
   private open(id: number): void {
     checkNewCallId(id, this.lastId);
     this.lastId = id;
-    const call = new ProduceCall(id, this);
+    const call: ProduceCall = new NestedDuplex(id, this);
     this.calls.set(id, call);
     const running: Promise<void> = this.serve(call).then(() => void this.running.delete(running));
     this.running.add(running);
@@ -159,11 +147,4 @@ export class MultiplexProduceSession implements ProduceCarrier {
       content: { $case: 'ended', value: { failure: error && failureToProto(error) } },
     });
   }
-}
-
-/** Copies the request if necessary, because a view would keep other calls' requests in memory while this one waits. */
-function owned(view: Uint8Array, isAlone: boolean): Buffer {
-  const { buffer, byteOffset, byteLength } = view;
-  const fillsBuffer = isAlone && byteLength + LIMITS.messageSlackBytes >= buffer.byteLength;
-  return fillsBuffer ? Buffer.from(buffer, byteOffset, byteLength) : Buffer.from(view);
 }

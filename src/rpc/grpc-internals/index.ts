@@ -20,3 +20,4 @@ export {
   mayHaveBeenSent,
   transportable,
 } from './status-texts.js';
+export { type TransportCall, transportCallOf } from './transport-call.js';

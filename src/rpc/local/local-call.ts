@@ -4,13 +4,11 @@ import { MESSAGE_BYTES_MAX } from '../connections.js';
 import { type OnMessage, Outgoing, ResponseSender, type UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';
 import type { AnyHandler, CallContext, CallSupport, DuplexStream, NestedCalls } from '../server-call.js';
-import type { RpcMethod } from '../service.js';
 import { metadataOf, publicError, statusFromError, textOf } from '../status.js';
 import type { CallPipe } from './call-pipe.js';
 
 export interface LocalMethod extends Omit<CallSupport, 'inbound'> {
   readonly path: string;
-  readonly definition: RpcMethod;
   readonly handler: unknown;
 }
 
@@ -131,6 +129,10 @@ export class LocalCall implements CallContext {
     this.signal.throwIfAborted();
     return {
       responses: this.responses(),
+      unsent: this.options.unsent,
+      write: (message, written) => this.write(this.options.method.encode(message), written),
+      reset: () => this.cut('the reader was too slow'),
+      onClosed: (listener) => void this.senders.push({ break: listener }),
       decode: (path, bytes) => this.decode(path, bytes),
       failed: (...failure) => this.failed(...failure),
       ...this.options.nesting,

@@ -52,6 +52,8 @@ export class LocalServer {
     const nesting: Nesting = {
       inbound: this.inbound,
       begin: () => this.begin(),
+      // This server cuts its calls off instead of waiting for them.
+      onClosing: () => () => undefined,
       paced: (step) => this.scheduler.enqueue(pipe, step),
     };
     const call = new LocalCall({ method, pipe, metadata, caller, headers, nesting, sentAfterMs, unsent: this.unsent });

@@ -10,6 +10,8 @@ export interface ReadTargets {
   readonly isLeader: boolean;
   /** Whether the responding node has little CPU time to spare. */
   readonly isBusy: boolean;
+  /** @internal HOST:PORT of the leader, or empty if it is unknown or the responding node. */
+  readonly leader: string;
 }
 
 /** The share of the time that a busy node's event loop runs, and the shortest period over which it is measured. */
@@ -38,7 +40,9 @@ export class ReadSpreading {
     const replicas = group.membership.voters
       .filter((actor) => actor !== group.self && (matched === undefined || (matched.get(actor) ?? 0) >= oldest))
       .flatMap((leader) => this.streams.leaderAddress({ group: { leader } }) ?? []);
-    return { replicas, isLeader: matched !== undefined, isBusy: this.measureLoad() };
+    const isLeader = matched !== undefined;
+    const leader = isLeader ? '' : (this.streams.leaderAddress({ group }) ?? '');
+    return { replicas, isLeader, leader, isBusy: this.measureLoad() };
   }
 
   /**

@@ -18,6 +18,7 @@ export * from '../gen/flotilla/v1/namespace_service.js';
 export * from '../gen/flotilla/v1/peer_service.js';
 export * from '../gen/flotilla/v1/projection_service.js';
 export * from '../gen/flotilla/v1/schedule_service.js';
+export * from '../gen/flotilla/v1/session_service.js';
 export * from '../gen/flotilla/v1/stream_service.js';
 export * from '../gen/flotilla/v1/trace_service.js';
 export * from '../gen/flotilla/v1/webhook_service.js';

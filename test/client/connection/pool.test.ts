@@ -4,11 +4,11 @@ import type { Event } from '../../../src/client/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 
-async function start({ events = 3, bytes = 1, multiplexes = true } = {}) {
+async function start({ events = 3, bytes = 1, hasSessions = true } = {}) {
   const { log, nodes } = await cluster(1);
   const node = only(nodes);
   await node.kill();
-  node.multiplexes = multiplexes;
+  node.hasSessions = hasSessions;
   await node.start();
   for (let n = 0; n < events; n++) log.append(packBody([{ namespace: `/a/${n}`, data: Buffer.alloc(bytes) }]), 1);
   return { node, client: clientOf(nodes) };
@@ -20,9 +20,9 @@ async function countersOf(events: AsyncIterable<Event>): Promise<number[]> {
   return counters;
 }
 
-for (const multiplexes of [true, false])
-  test(`gets, reads and tails share three connections to ${multiplexes ? 'a current' : 'an old'} node`, async () => {
-    const { node, client } = await start({ multiplexes });
+for (const hasSessions of [true, false])
+  test(`gets, reads and tails share connections to ${hasSessions ? 'a current' : 'an old'} node`, async () => {
+    const { node, client } = await start({ hasSessions });
     const round = async (n: number): Promise<void> => {
       assert.equal((await client.get(`${n + 1}.1`)).namespace, `/a/${n}`);
       await assert.rejects(client.get('9.1'), code('NOT_FOUND'));
@@ -31,11 +31,11 @@ for (const multiplexes of [true, false])
     };
     await Promise.all(Array.from({ length: 12 }, (_, n) => round(n % 3)));
     await round(0);
-    assert.equal(node.connections, 3);
+    assert.equal(node.connections, hasSessions ? 2 : 3);
   });
 
 test('never sends a `latest` read to an old node', async () => {
-  const { node, client } = await start({ multiplexes: false });
+  const { node, client } = await start({ hasSessions: false });
   await assert.rejects(client.read({ latest: true }).next(), code('UPGRADE_NEEDED'));
   await countersOf(client.read());
   await assert.rejects(client.read({ latest: true }).next(), code('UPGRADE_NEEDED'));

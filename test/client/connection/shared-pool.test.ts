@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS, present } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { multiplexHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import { proto } from '../../../src/wire/index.js';
 import { startFixture } from '../../rpc/rpc-fixture.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
@@ -21,11 +21,11 @@ function clientsOf(context: TestContext, root: FlotillaClient, count: number): F
   return clients;
 }
 
-for (const multiplexes of [true, false])
-  test(`clients of 20 streams work with ${multiplexes ? 'a current' : 'an old'} node`, async (context) => {
+for (const hasSessions of [true, false])
+  test(`clients of 20 streams work with ${hasSessions ? 'a current' : 'an old'} node`, async (context) => {
     const node = only((await cluster(1)).nodes);
     await node.kill();
-    node.multiplexes = multiplexes;
+    node.hasSessions = hasSessions;
     await node.start();
     const clients = clientsOf(context, clientOf([node]), 20);
     await Promise.all(
@@ -34,7 +34,7 @@ for (const multiplexes of [true, false])
         assert.equal((await client.get(id)).namespace, `/${n}`);
       }),
     );
-    assert.equal(node.connections, multiplexes ? 2 : 21);
+    assert.equal(node.connections, hasSessions ? 1 : 21);
   });
 
 test('batches that lose their shared connection are appended once', async (context) => {
@@ -71,7 +71,7 @@ test('forStream rejects an invalid name', async () => {
 
 /** Starts a node that does not respond for the stream `slow` until `resume` is called. */
 async function startWithSlowStream(context: TestContext) {
-  const { server, address } = await startFixture(context);
+  const { server, address } = await startFixture(context, {}, { clusterId: () => 'c'.repeat(32) });
   let resume = (): void => undefined;
   const resumed = new Promise<void>((resolve) => {
     resume = resolve;
@@ -93,21 +93,23 @@ async function startWithSlowStream(context: TestContext) {
     isDuplicate: false,
     timestampMs: 0,
   };
-  const handlers = multiplexHandlers({ get, read: () => assert.fail('no reads') }, (call) =>
-    call.receive(async ({ stream, requestId, producer }) => {
-      if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;
-      await call.send({ requestId, outcome: { $case: 'receipt', value: receipt } });
-    }),
-  );
-  server.add(proto.MultiplexServiceDefinition, {
-    ...handlers,
-    multiplexProduce: (stream, ...rest) => {
+  const handlers = sessionHandlers({
+    get,
+    listMembers: async () => ({ members: [], highestVersion: 0, activeVersion: 0 }),
+    produce: (call) =>
+      call.receive(async ({ stream, requestId, producer }) => {
+        if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;
+        await call.send({ requestId, outcome: { $case: 'receipt', value: receipt } });
+      }),
+  });
+  server.add(proto.SessionServiceDefinition, {
+    session: (stream, ...rest) => {
       const receive: typeof stream.receive = (onMessage) =>
         stream.receive((message) => {
-          seen.requestsPerMessage.push(message.commands.filter(({ action }) => action?.$case === 'request').length);
+          seen.requestsPerMessage.push(message.frames.filter(({ kind }) => kind === proto.FrameKind.MESSAGE).length);
           return onMessage(message);
         });
-      return handlers.multiplexProduce({ ...stream, receive }, ...rest);
+      return handlers.session({ ...stream, receive }, ...rest);
     },
   });
   const root = new FlotillaClient({ hosts: address, stream: 'slow' });

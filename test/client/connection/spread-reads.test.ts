@@ -11,7 +11,7 @@ import { until } from '../../support/until.js';
 async function start(options: ClientOptions = {}, isLeader = true) {
   const { nodes } = await cluster(2);
   const [home, replica] = [present(nodes[0], 'node'), present(nodes[1], 'node')];
-  home.targets = { replicas: [replica.address], isLeader, isBusy: false };
+  home.targets = { replicas: [replica.address], isLeader, isBusy: false, leader: '' };
   const client = clientOf([home], options);
   await client.append([
     { namespace: '/b', data: 'other' },

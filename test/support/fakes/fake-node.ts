@@ -2,7 +2,8 @@ import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
 import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
-import { multiplexHandlers, type ReadHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
+import type { ReadHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { CallContext, DuplexStream, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import {
@@ -53,8 +54,8 @@ export class FakeNode {
   targets: proto.ReadTargets | undefined;
   /** If set, reads with local consistency use this log, as on a lagging node. */
   staleLog: FakeLog | undefined;
-  /** Set this to false before `start` to simulate a node older than 0.2.0. */
-  multiplexes = true;
+  /** Set this to false before `start` to simulate a node older than 0.4.0. */
+  hasSessions = true;
   /** The number of connections that have made a call, including closed ones. */
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
@@ -92,10 +93,18 @@ export class FakeNode {
       read: (request, stream, call) => this.read(request, stream, call),
       get: (request) => this.get(request),
     };
-    if (this.multiplexes)
+    const listMembers = async () => {
+      this.onListMembers();
+      return {
+        members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
+        highestVersion: 0,
+        activeVersion: this.activeVersion,
+      };
+    };
+    if (this.hasSessions)
       server.add(
-        proto.MultiplexServiceDefinition,
-        multiplexHandlers(reads, (stream) => this.produce(stream)),
+        proto.SessionServiceDefinition,
+        sessionHandlers({ ...reads, listMembers, produce: (stream) => this.produce(stream) }),
       );
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
@@ -111,14 +120,7 @@ export class FakeNode {
       transferLeadership: (request) => this.onTransfer(request.actorId),
       drainMember: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no drain')),
       balanceStreams: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no other members')),
-      listMembers: async () => {
-        this.onListMembers();
-        return {
-          members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
-          highestVersion: 0,
-          activeVersion: this.activeVersion,
-        };
-      },
+      listMembers,
       getStatus: () =>
         Promise.resolve({
           clusterId: this.clusterId,

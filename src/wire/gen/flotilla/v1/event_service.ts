@@ -133,6 +133,7 @@ export interface ReadTargets {
   replicas: string[];
   isLeader: boolean;
   isBusy: boolean;
+  leader: string;
 }
 
 export interface Filter {
@@ -1530,7 +1531,7 @@ export const SpreadRead: MessageFns<SpreadRead> = {
 };
 
 function createBaseReadTargets(): ReadTargets {
-  return { replicas: [], isLeader: false, isBusy: false };
+  return { replicas: [], isLeader: false, isBusy: false, leader: "" };
 }
 
 export const ReadTargets: MessageFns<ReadTargets> = {
@@ -1543,6 +1544,9 @@ export const ReadTargets: MessageFns<ReadTargets> = {
     }
     if (message.isBusy !== false) {
       writer.uint32(24).bool(message.isBusy);
+    }
+    if (message.leader !== "") {
+      writer.uint32(34).string(message.leader);
     }
     return writer;
   },
@@ -1582,6 +1586,14 @@ export const ReadTargets: MessageFns<ReadTargets> = {
             }
 
             message.isBusy = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.leader = reader.string();
             continue;
           }
         }

@@ -1,44 +1,42 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { DuplexStream, OnMessage } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+import { type DuplexStream, type NestedCalls, type OnMessage, weightOf } from '../../rpc/index.js';
 
-/** The memory that a queued request takes in addition to its bytes. */
-const REQUEST_OVERHEAD_BYTES = 256;
+export const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
 
-/** The MultiplexProduce stream that carries a call. */
-export interface ProduceCarrier {
+/** The gRPC stream that carries a call. */
+export interface DuplexCarrier<Request, Response> {
   /** Throws TOO_MANY_REQUESTS if the node has no memory to spare. */
-  decode(bytes: Buffer): proto.ProduceRequest | Promise<proto.ProduceRequest>;
-  respond(callId: number, response: proto.ProduceResponse): Promise<void> | undefined;
+  decode(bytes: Buffer): Request | Promise<Request>;
+  respond(callId: number, response: Response): Promise<void> | undefined;
   /** Counts bytes against the memory limits until `release`. Returns false, and counts nothing, if they do not fit. */
   hold(bytes: number): boolean;
   release(bytes: number): void;
 }
 
 /**
- * One Produce call on a shared stream. While its handler is busy, requests wait here instead of in the connection,
+ * One duplex call on a shared stream. While its handler is busy, requests wait here instead of in the connection,
  * where they would delay the other calls.
  */
-export class ProduceCall implements DuplexStream<proto.ProduceRequest, proto.ProduceResponse> {
+export class NestedDuplex<Request, Response> implements DuplexStream<Request, Response> {
   readonly id: number;
-  private readonly carrier: ProduceCarrier;
+  private readonly carrier: DuplexCarrier<Request, Response>;
   private readonly queue: Buffer[] = [];
   private queuedBytes = 0;
-  private receiver: { onMessage: OnMessage<proto.ProduceRequest>; settle(error: unknown): void } | undefined;
+  private receiver: { onMessage: OnMessage<Request>; settle(error: unknown): void } | undefined;
   private isBusy = false;
   /** Set once no more requests are accepted. */
   private ending: { readonly error: unknown } | undefined;
 
-  constructor(id: number, carrier: ProduceCarrier) {
+  constructor(id: number, carrier: DuplexCarrier<Request, Response>) {
     this.id = id;
     this.carrier = carrier;
   }
 
-  send(response: proto.ProduceResponse): Promise<void> | undefined {
+  send(response: Response): Promise<void> | undefined {
     return this.carrier.respond(this.id, response);
   }
 
-  receive(onMessage: OnMessage<proto.ProduceRequest>): Promise<void> {
+  receive(onMessage: OnMessage<Request>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.receiver = { onMessage, settle: (error) => (error === undefined ? resolve() : reject(error)) };
       this.drain();
@@ -83,7 +81,7 @@ export class ProduceCall implements DuplexStream<proto.ProduceRequest, proto.Pro
     }
   }
 
-  private handle(bytes: Buffer, onMessage: OnMessage<proto.ProduceRequest>): void {
+  private handle(bytes: Buffer, onMessage: OnMessage<Request>): void {
     try {
       const request = this.carrier.decode(bytes);
       const pending = request instanceof Promise ? request.then(onMessage) : onMessage(request);
@@ -101,11 +99,28 @@ export class ProduceCall implements DuplexStream<proto.ProduceRequest, proto.Pro
   }
 }
 
-function weightOf({ byteLength }: Buffer): number {
-  return byteLength + REQUEST_OVERHEAD_BYTES;
+/** Decodes a request, whose bytes count against the caller's budget meanwhile. May return a promise. */
+export function decodeCharged({ inbound, decode }: NestedCalls<never>, path: string, bytes: Buffer): unknown {
+  // A large request is decoded on another thread, which detaches its buffer.
+  const { byteLength } = bytes;
+  let request: unknown;
+  try {
+    if (!inbound.take(byteLength)) throw tooManyBatches();
+    request = decode(path, bytes);
+  } finally {
+    if (!(request instanceof Promise)) inbound.release(byteLength);
+  }
+  return request instanceof Promise ? request.finally(() => inbound.release(byteLength)) : request;
 }
 
-export function tooManyBatches(): FlotillaError {
+/** Copies the request if necessary, because a view would keep other calls' requests in memory while this one waits. */
+export function owned(view: Uint8Array, isAlone: boolean): Buffer {
+  const { buffer, byteOffset, byteLength } = view;
+  const fillsBuffer = isAlone && byteLength + LIMITS.messageSlackBytes >= buffer.byteLength;
+  return fillsBuffer ? Buffer.from(buffer, byteOffset, byteLength) : Buffer.from(view);
+}
+
+function tooManyBatches(): FlotillaError {
   const message = 'too many batches are waiting on this connection; unanswered ones were not proposed: try again';
   return new FlotillaError('TOO_MANY_REQUESTS', message);
 }

@@ -1,0 +1,298 @@
+import type { ClientHttp2Stream, Http2Session } from 'node:http2';
+import { FlotillaError, LIMITS, present, toFlotillaError } from '../../../base/index.js';
+import {
+  CARRIED,
+  type CallOptions,
+  type CarriedMethod,
+  type ClientDuplex,
+  type ClusterPin,
+  connectTimeoutError,
+  frameOf,
+  type MethodNames,
+  Outbox,
+  type RequestOf,
+  type ResponseOf,
+  RpcClient,
+  type RpcService,
+  responseTimeoutError,
+  SESSION_HEADER,
+} from '../../../rpc/index.js';
+import { decodeMessage, failureFromProto, proto } from '../../../wire/index.js';
+import { clientClosed } from '../signals.js';
+import { CallBacklog } from './call-backlog.js';
+import { Deadlines } from './deadlines.js';
+import { Liveness } from './liveness.js';
+import { type Carrier, RequestCall, type SessionCall } from './session-call.js';
+
+export interface SessionOptions {
+  readonly cluster: ClusterPin;
+  readonly isBulk: boolean;
+  minTimeoutMs(): number;
+  /** Called once, before the remaining calls fail. */
+  onClosed(failure: FlotillaError | undefined): void;
+}
+
+const { FrameKind } = proto;
+
+/** Call ids are 32-bit numbers. */
+const LAST_CALL_ID = 2 ** 30;
+
+const BY_DEFINITION = new Map<unknown, CarriedMethod>(Object.values(CARRIED).map((each) => [each.definition, each]));
+
+export function carriedMethodOf(service: RpcService, name: string): CarriedMethod | undefined {
+  return BY_DEFINITION.get(service.methods[name]);
+}
+
+/** One session with a node, on a connection of its own. It keeps the process alive only while it has calls. */
+export class ClientSession implements Carrier {
+  readonly address: string;
+  private readonly options: SessionOptions;
+  private readonly connection: RpcClient<typeof proto.SessionServiceDefinition>;
+  private readonly stream: ClientDuplex<proto.SessionRequest, proto.SessionResponse>;
+  private readonly outbox: Outbox;
+  private readonly calls = new Map<number, SessionCall>();
+  /** The calls that were started since the last flush. */
+  private started: SessionCall[] = [];
+  private readonly backlog = new CallBacklog();
+  private readonly deadlines = new Deadlines<SessionCall>((call) => this.timeOut(call));
+  /** `handshaking`: the connection is established, but the node has not accepted the session yet. */
+  private state: 'connecting' | 'handshaking' | 'open' | 'closed' = 'connecting';
+  /** A retired session gets no new calls, and closes after its last one. */
+  private isRetired = false;
+  private socket: Http2Session | undefined;
+  private liveness: Liveness | undefined;
+  private lastId = 0;
+  private producers = 0;
+  private consumers = 0;
+
+  constructor(address: string, options: SessionOptions) {
+    const { cluster, isBulk } = options;
+    this.address = address;
+    this.options = options;
+    this.connection = new RpcClient(proto.SessionServiceDefinition, address, { cluster, keepaliveTimeMs: -1 });
+    this.stream = this.connection.duplex('session', { metadata: isBulk ? { [SESSION_HEADER]: 'bulk' } : {} });
+    this.outbox = new Outbox({
+      isBulk,
+      // Ignore the result, because `run` reports a broken stream.
+      write: (frames, written) => void this.stream.send({ frames }, written),
+      expectsMore: () => this.state !== 'open' || this.consumers > 0 || this.calls.size > LIMITS.sessionFewCalls,
+      prepare: () => this.admit(),
+    });
+    void this.run();
+  }
+
+  get acceptsCalls(): boolean {
+    return this.state !== 'closed' && !this.isRetired;
+  }
+
+  /** Whether it has a read or a unary call. */
+  get isReading(): boolean {
+    return this.calls.size > this.producers + this.consumers;
+  }
+
+  nextCallId(): number {
+    if (++this.lastId >= LAST_CALL_ID) this.isRetired = true;
+    return this.lastId;
+  }
+
+  start<Call extends SessionCall>(call: Call): Call {
+    if (this.calls.size === 0) this.socket?.ref();
+    this.calls.set(call.id, call);
+    this.count(call, 1);
+    if (this.state === 'closed')
+      this.finish(call, new FlotillaError('UNREACHABLE', `the connection to ${this.address} has been closed`));
+    else if (call.terms.closing?.aborted === true) this.finish(call, clientClosed());
+    else {
+      this.started.push(call);
+      this.outbox.schedule();
+    }
+    return call;
+  }
+
+  /** Like `RpcClient.unaryOf`, for a method that sessions carry. */
+  unaryOf<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
+    service: Service,
+    name: Name,
+    request: RequestOf<Service, Name>,
+    { timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions = {},
+    closing?: AbortSignal,
+  ): Promise<ResponseOf<Service, Name>> {
+    const method = present(carriedMethodOf(service, name), 'a session carries the method');
+    const call = new RequestCall(this, { method, connectTimeoutMs: timeoutMs, timeoutMs, closing }, request);
+    if (method === CARRIED.get) call.stream = (request as proto.GetRequest).stream;
+    this.start(call).cancelOnAbort([signal]);
+    return call.next() as Promise<ResponseOf<Service, Name>>;
+  }
+
+  send(call: SessionCall, frame: proto.SessionFrame): void {
+    if (call.state === 'ended') return;
+    this.outbox.add(call.queue, frame);
+    this.outbox.schedule();
+  }
+
+  cancel(call: SessionCall, failure: FlotillaError | undefined): void {
+    if (call.state === 'ended') return;
+    this.outbox.drop(call.queue);
+    if (call.state !== 'unsent') this.send(call, frameOf(call.id, FrameKind.ABORT));
+    this.finish(call, failure);
+  }
+
+  /** Cancels the calls of a client that is closing. Its producers and consumers end their own calls. */
+  cancelCallsOf(closing: AbortSignal): void {
+    for (const call of this.calls.values()) if (call.terms.closing === closing) call.cancel(clientClosed());
+  }
+
+  retire(): void {
+    this.isRetired = true;
+    if (this.calls.size === 0) this.close();
+  }
+
+  private async run(): Promise<void> {
+    try {
+      await this.stream.receiveDirectly(
+        (stream, clusterId) => this.accepted(stream, clusterId),
+        ({ frames }) => {
+          for (const frame of frames) this.dispatch(frame);
+        },
+      );
+      this.close(new FlotillaError('OUTCOME_UNKNOWN', `${this.address} ended the session`));
+    } catch (error) {
+      this.close(toFlotillaError(error));
+    }
+  }
+
+  private accepted(stream: ClientHttp2Stream | undefined, clusterId: string | undefined): void {
+    if (this.state === 'closed') return;
+    this.state = 'open';
+    // A node that is starting sends its cluster id only on a new session.
+    if (clusterId === undefined) this.isRetired = true;
+    this.deadlines.clear();
+    this.started = [...this.calls.values()];
+    this.outbox.schedule();
+    if (stream === undefined) return;
+    this.socket = stream.session?.once('goaway', () => this.retire());
+    const silence = (): FlotillaError => new FlotillaError('OUTCOME_UNKNOWN', `${this.address} is not responding`);
+    this.liveness = new Liveness(stream, {
+      activity: () => {
+        if (this.isReading || this.deadlines.size > 0) return 'reading';
+        return this.calls.size === 0 ? 'idle' : 'attached';
+      },
+      minTimeoutMs: this.options.minTimeoutMs,
+      onSuspect: () => this.abandonReads(silence()),
+      onDead: () => this.close(silence()),
+      onUnused: () => this.close(),
+    });
+  }
+
+  /** Timeouts start here, because the application may spend a long turn issuing thousands of calls. */
+  private admit(): void {
+    const { started } = this;
+    if (started.length > 0) this.started = [];
+    for (const call of started) {
+      if (call.state !== 'unsent') continue;
+      if (this.state !== 'open') this.deadlines.set(call, call.terms.connectTimeoutMs);
+      else if (call.stream === undefined || this.backlog.tryAdmit(call.stream)) this.sendStart(call);
+      else if (!this.backlog.push(call.stream, call))
+        call.cancel(
+          new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more'),
+        );
+    }
+    if (this.backlog.length > 0) this.backlog.release((call) => this.sendStart(call));
+  }
+
+  private sendStart(call: SessionCall): void {
+    const frame = call.firstFrame();
+    frame.method = call.terms.method.id;
+    call.state = 'sent';
+    this.deadlines.set(call, call.terms.timeoutMs);
+    this.outbox.add(call.queue, frame);
+  }
+
+  private dispatch({ callId, kind, payload, creditBytes }: proto.SessionFrame): void {
+    const call = this.calls.get(callId);
+    if (call === undefined) return;
+    if (call.state === 'sent') this.settle(call, 'answered');
+    try {
+      if (creditBytes > 0) call.onCredit?.(creditBytes);
+      if (kind === FrameKind.MESSAGE) {
+        const { parts } = call;
+        call.parts = undefined;
+        call.onMessage(parts === undefined ? payload : Buffer.concat([...parts, payload]));
+        if (!call.terms.method.definition.responseStream) this.finish(call, undefined);
+      } else if (kind === FrameKind.END) this.finish(call, undefined);
+      else if (kind === FrameKind.ABORT) this.failed(call, failureFromProto(decodeMessage(proto.Failure, payload)));
+      else if (kind === FrameKind.PART) call.addPart(payload);
+    } catch (error) {
+      this.cancel(call, toFlotillaError(error));
+    }
+  }
+
+  private failed(call: SessionCall, failure: FlotillaError): void {
+    if (failure.code === 'SHUTTING_DOWN') this.isRetired = true;
+    this.options.cluster.security.onFailure?.(failure);
+    this.outbox.drop(call.queue);
+    this.finish(call, failure);
+  }
+
+  private settle(call: SessionCall, state: 'answered' | 'ended'): void {
+    if (call.state !== 'answered') this.deadlines.delete(call);
+    if (call.state === 'sent' && call.stream !== undefined) {
+      this.backlog.settled(call.stream);
+      if (this.backlog.length > 0) this.outbox.schedule();
+    }
+    call.state = state;
+  }
+
+  private finish(call: SessionCall, failure: FlotillaError | undefined): void {
+    this.settle(call, 'ended');
+    this.calls.delete(call.id);
+    this.count(call, -1);
+    if (this.calls.size === 0) {
+      // An attempt to connect would keep the process alive.
+      if (this.isRetired || this.state !== 'open') this.close();
+      else this.socket?.unref();
+    }
+    call.onEnd(failure);
+  }
+
+  private count({ terms }: SessionCall, change: number): void {
+    if (terms.method === CARRIED.produce) this.producers += change;
+    else if (terms.method === CARRIED.consume) this.consumers += change;
+  }
+
+  private timeOut(call: SessionCall): void {
+    const { method, connectTimeoutMs, timeoutMs } = call.terms;
+    if (this.state === 'connecting' && this.connection.isReady) {
+      // On a slow network, the round trip that opens the session gets its own time.
+      this.state = 'handshaking';
+      for (const each of this.calls.values()) this.deadlines.set(each, each.terms.connectTimeoutMs);
+    } else if (call.state === 'unsent' || method.definition.requestStream) {
+      this.isRetired = true;
+      call.cancel(connectTimeoutError(this.address, connectTimeoutMs));
+    } else {
+      const failure = responseTimeoutError(this.address, timeoutMs);
+      // Retries would keep adding frames to a connection that takes none.
+      if (call.queue.bytes > 0) this.isRetired = true;
+      call.cancel(failure);
+      // The queued reads of the event stream move to another node together, instead of timing out in waves.
+      if (call.stream !== undefined) for (const waiting of this.backlog.drain(call.stream)) waiting.cancel(failure);
+    }
+  }
+
+  /** Reads can continue on another node at no cost. Producers and consumers decide for themselves when to leave. */
+  private abandonReads(failure: FlotillaError): void {
+    this.isRetired = true;
+    for (const call of this.calls.values()) if (call.terms.method === CARRIED.read) this.cancel(call, failure);
+  }
+
+  private close(failure?: FlotillaError): void {
+    if (this.state === 'closed') return;
+    this.state = 'closed';
+    this.liveness?.stop();
+    this.deadlines.clear();
+    this.stream.cancel();
+    this.connection.close();
+    this.options.onClosed(failure);
+    for (const call of this.calls.values()) this.finish(call, failure);
+  }
+}

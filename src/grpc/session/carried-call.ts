@@ -1,0 +1,353 @@
+import type { SerialQueue } from '../../async/index.js';
+import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  CARRIED,
+  type CallContext,
+  type CarriedMethod,
+  FrameQueue,
+  frameOf,
+  type NestedCalls,
+  NO_PAYLOAD,
+  type ResponseStream,
+  serialise,
+  weightOf,
+} from '../../rpc/index.js';
+import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
+import { CALL_ENDED, decodeCharged, NestedDuplex, owned } from './nested-duplex.js';
+import { RequestParts } from './request-parts.js';
+import type { SessionResponses } from './session-responses.js';
+
+export interface Route {
+  readonly method: CarriedMethod;
+  /** Takes the arguments that `Handlers` specifies for the method's kind. */
+  readonly handler: (...parameters: unknown[]) => Promise<unknown>;
+}
+
+/** The session that carries a call. */
+export interface Carrier {
+  readonly context: CallContext;
+  readonly nested: NestedCalls<proto.SessionResponse>;
+  readonly responses: SessionResponses;
+  /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a small read. */
+  readonly spareControllers: AbortController[];
+  /** Gets whose event was dropped. They are repeated one at a time, or most would be dropped again. */
+  readonly repeats: SerialQueue;
+  /** The error that ends the whole session. */
+  readonly failure: unknown;
+  /** Counts bytes against the memory limits until `release`. Returns false, and counts nothing, if they do not fit. */
+  hold(bytes: number): boolean;
+  release(bytes: number): void;
+  ended(call: CarriedCall): void;
+}
+
+const { FrameKind } = proto;
+
+/** A read that has sent less than this does not wait for the larger responses of its session. */
+const SMALL_READ_BYTES = 32 * 1024;
+
+/** One call within a session. To its handler, it is both the call's context and its response stream. */
+export class CarriedCall implements CallContext, ResponseStream<unknown> {
+  readonly id: number;
+  readonly method: CarriedMethod;
+  readonly caller: Caller;
+  /** Exact for a duplex call, whose client needs credit before it sends. The other methods append nothing. */
+  sentAfterMs = Number.NEGATIVE_INFINITY;
+  private readonly handler: Route['handler'];
+  private readonly carrier: Carrier;
+  private readonly queue = new FrameQueue();
+  /** `refusing`: further requests are ignored. `cancelled`: the handler still runs, but nothing more is sent. */
+  private state: 'awaiting-request' | 'running' | 'refusing' | 'cancelled' | 'ended' = 'awaiting-request';
+  private duplex: NestedDuplex<unknown, unknown> | undefined;
+  private parts: RequestParts | undefined;
+  private controller: AbortController | undefined;
+  private request: unknown;
+  private releaseSlot: (() => void) | undefined;
+  private creditBytes = 0;
+  private sentBytes = 0;
+  /** The bytes of `queue` that the session has counted as unsent. */
+  private countedBytes = 0;
+  /** The bytes of requests whose credit has not been returned yet. */
+  private consumedBytes = 0;
+  private unblocked: Promise<void> | undefined;
+  private wake: (() => void) | undefined;
+
+  constructor(id: number, { method, handler }: Route, carrier: Carrier) {
+    const { caller } = carrier.context;
+    this.id = id;
+    this.method = method;
+    this.handler = handler;
+    this.carrier = carrier;
+    this.caller = caller.meter ? { ...caller, meter: caller.meter.again() } : caller;
+    this.queue.onWritten = () => this.queueChanged();
+  }
+
+  get signal(): AbortSignal {
+    this.controller ??= this.carrier.spareControllers.pop() ?? new AbortController();
+    return this.controller.signal;
+  }
+
+  get peer(): string {
+    return this.carrier.context.peer;
+  }
+
+  metadata(key: string): string | undefined {
+    return this.carrier.context.metadata(key);
+  }
+
+  sendHeaders(): void {
+    // The session has sent its own.
+  }
+
+  allowSilence(ms: number): void {
+    this.carrier.context.allowSilence?.(ms);
+  }
+
+  send(message: unknown): Promise<void> | undefined {
+    if (this.isOver) return rejected(this.controller?.signal.reason ?? CALL_ENDED);
+    const payload = serialise(this.method.definition.responseType, message);
+    this.sentBytes += weightOf(payload);
+    // Delay `started`, because the events of a small read follow it closely and one message is cheaper than two.
+    const isUrgent = this.method !== CARRIED.read || (message as proto.ReadResponse).content?.$case !== 'started';
+    this.emit(frameOf(this.id, FrameKind.MESSAGE, payload), isUrgent);
+    // Receipts and deliveries bypass the budget for unsent responses, so that slow readers cannot delay them.
+    return this.duplex === undefined ? this.whenOpen() : this.whenUnblocked();
+  }
+
+  whenOpen(): Promise<void> | undefined {
+    if (this.isOver) return rejected(this.controller?.signal.reason ?? CALL_ENDED);
+    const room = this.sentBytes < SMALL_READ_BYTES ? undefined : this.carrier.responses.whenRoom();
+    return this.whenUnblocked() ?? room ?? this.whenBudgeted();
+  }
+
+  /** Counts the call against the caller's limits, and opens it if it is a duplex call. */
+  begin(): void {
+    try {
+      this.releaseSlot = this.carrier.nested.begin();
+    } catch (error) {
+      this.fail(error);
+      return;
+    }
+    if (this.method.definition.requestStream) void this.serveDuplex();
+  }
+
+  /** Handles a frame from the client. `isAlone` is true if it had a message to itself. */
+  take({ kind, payload, creditBytes }: proto.SessionFrame, isAlone: boolean): void {
+    this.creditBytes += creditBytes;
+    if (kind === FrameKind.MESSAGE || kind === FrameKind.PART) this.takePayload(kind, owned(payload, isAlone));
+    else if (kind === FrameKind.ABORT) this.cancel(new FlotillaError('CANCELLED', 'the client cancelled the call'));
+    else if (kind === FrameKind.END) this.endRequests();
+    else if (kind !== FrameKind.UNSPECIFIED) throw invalidArgument(`kind: ${kind} is not a frame kind`);
+    this.wakeIfUnblocked();
+  }
+
+  /** Stops the handler and drops its responses. */
+  cancel(error: unknown): void {
+    if (this.isOver) return;
+    this.carrier.responses.outbox.drop(this.queue);
+    this.stop(error);
+  }
+
+  /** Called when the session fails. A call that may change something still reports its outcome. */
+  interrupt(error: unknown): void {
+    if (this.method === CARRIED.read || this.method === CARRIED.get) this.cancel(error);
+    else this.refuse(error);
+  }
+
+  /** Called if the handler is still running when a failed session can wait no longer. */
+  abandon(): void {
+    if (this.isOver) return;
+    this.emitFailure(new FlotillaError('OUTCOME_UNKNOWN', 'the session ended before all requests were answered'));
+    this.stop(CALL_ENDED);
+  }
+
+  private get isOver(): boolean {
+    return this.state === 'cancelled' || this.state === 'ended';
+  }
+
+  private stop(error: unknown): void {
+    const hasHandler = this.state !== 'awaiting-request';
+    this.state = 'cancelled';
+    this.controller ??= new AbortController();
+    this.controller.abort(error);
+    this.duplex?.end(error);
+    this.wakeIfUnblocked();
+    if (!hasHandler) this.finish();
+  }
+
+  private refuse(error: unknown): void {
+    if (this.state === 'awaiting-request') this.fail(error);
+    else if (this.state === 'running') {
+      this.state = 'refusing';
+      this.duplex?.end(error);
+    }
+  }
+
+  private endRequests(): void {
+    if (this.parts === undefined && this.state !== 'awaiting-request') this.duplex?.end();
+    else this.refuse(invalidArgument('the call ends before its request is complete'));
+  }
+
+  private get takesRequests(): boolean {
+    return this.state === (this.duplex === undefined ? 'awaiting-request' : 'running');
+  }
+
+  private takePayload(kind: proto.FrameKind, payload: Buffer): void {
+    if (!this.takesRequests) return;
+    if (kind === FrameKind.PART)
+      this.parts ??= new RequestParts(this.carrier.nested.inbound, (why) => this.refuse(why));
+    this.parts?.add(payload);
+    if (kind === FrameKind.PART || !this.takesRequests) return;
+    const bytes = this.parts === undefined ? payload : Buffer.concat(this.parts.release());
+    this.parts = undefined;
+    if (this.duplex === undefined) void this.serve(bytes);
+    else this.duplex.push(bytes);
+  }
+
+  private async serve(bytes: Buffer): Promise<void> {
+    const { nested, spareControllers } = this.carrier;
+    const { path, definition } = this.method;
+    this.state = 'running';
+    try {
+      // Charged until the handler finishes, because the decoded request may hold views of the bytes.
+      if (!nested.inbound.take(bytes.byteLength))
+        throw new FlotillaError('TOO_MANY_REQUESTS', 'the node reached its memory limit for requests; try again');
+      this.request = nested.decode(path, bytes);
+      const budgeted = definition.responseStream || this.method === CARRIED.get ? this.whenBudgeted() : undefined;
+      if (budgeted !== undefined) await budgeted;
+      if (definition.responseStream) {
+        await this.handler(this.request, this, this);
+        this.emit(frameOf(this.id, FrameKind.END));
+      } else if (!this.tryRespond(await this.handler(this.request, this))) await this.repeatGet();
+      if (this.controller !== undefined && !this.isOver && spareControllers.length < LIMITS.sessionFrames)
+        spareControllers.push(this.controller);
+      this.finish();
+    } catch (error) {
+      this.fail(error);
+    } finally {
+      nested.inbound.release(bytes.byteLength);
+    }
+  }
+
+  /** Returns false, and drops the event of a get, if that is too large to wait in memory for a slow client. */
+  private tryRespond(response: unknown): boolean {
+    const bytes = this.method === CARRIED.get ? ((response as proto.GetResponse).event?.data.byteLength ?? 0) : 0;
+    if (bytes > LIMITS.multiplexQueuedEventBytes && this.whenRoomForEvent() !== undefined) return false;
+    this.emit(frameOf(this.id, FrameKind.MESSAGE, serialise(this.method.definition.responseType, response)));
+    return true;
+  }
+
+  private repeatGet(): Promise<void> {
+    return this.carrier.repeats.run(async () => {
+      do {
+        await this.whenRoomForEvent();
+        this.signal.throwIfAborted();
+      } while (!this.tryRespond(await this.handler(this.request, this)));
+    });
+  }
+
+  private async serveDuplex(): Promise<void> {
+    const { carrier } = this;
+    const duplex = new NestedDuplex<unknown, unknown>(this.id, {
+      decode: (bytes) => this.consume(bytes),
+      respond: (_, response) => this.send(response),
+      hold: (bytes) => carrier.hold(bytes),
+      release: (bytes) => carrier.release(bytes),
+    });
+    this.duplex = duplex;
+    this.state = 'running';
+    this.sentAfterMs = performance.now();
+    this.creditBytes = Number.POSITIVE_INFINITY;
+    this.emit(frameOf(this.id, FrameKind.UNSPECIFIED, NO_PAYLOAD, LIMITS.multiplexProduceWindowBytes));
+    try {
+      await this.handler(duplex, this);
+      this.emit(frameOf(this.id, FrameKind.END));
+      this.finish();
+    } catch (error) {
+      this.fail(error);
+    }
+    duplex.end(CALL_ENDED);
+  }
+
+  /** Decodes a request that the handler is ready for, and returns its credit. */
+  private consume(bytes: Buffer): unknown {
+    if (this.queue.frames.length > LIMITS.multiplexQueuedAnswers)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread responses; read them before sending more requests');
+    this.consumedBytes += weightOf(bytes);
+    if (this.consumedBytes >= LIMITS.multiplexProduceWindowBytes / 4) {
+      this.emit(frameOf(this.id, FrameKind.UNSPECIFIED, NO_PAYLOAD, this.consumedBytes));
+      this.consumedBytes = 0;
+    }
+    return decodeCharged(this.carrier.nested, this.method.path, bytes);
+  }
+
+  private fail(error: unknown): void {
+    const { failure, nested } = this.carrier;
+    // The session's status reports its own failure, which lets the client renew a token.
+    if (error !== failure) this.emitFailure(nested.failed(this.method.path, this.request, error));
+    this.finish();
+  }
+
+  private finish(): void {
+    this.state = 'ended';
+    this.request = undefined;
+    this.parts?.release();
+    this.releaseSlot?.();
+    this.queueChanged();
+    this.carrier.ended(this);
+  }
+
+  private emitFailure(error: FlotillaError): void {
+    this.emit(frameOf(this.id, FrameKind.ABORT, encodeMessage(proto.Failure, failureToProto(error))));
+  }
+
+  private emit(frame: proto.SessionFrame, isUrgent = true): void {
+    if (this.isOver) return;
+    this.carrier.responses.send(this.queue, frame, isUrgent);
+    this.queueChanged();
+  }
+
+  private queueChanged(): void {
+    // What a duplex call leaves behind is counted too, because its own limit no longer bounds anything.
+    if (this.duplex === undefined || this.state === 'ended') {
+      this.carrier.responses.count(this.queue.bytes - this.countedBytes);
+      this.countedBytes = this.queue.bytes;
+    }
+    this.wakeIfUnblocked();
+  }
+
+  private get isBlocked(): boolean {
+    const isBacklogged = this.queue.frames.length > 0 && this.queue.bytes >= LIMITS.sessionPartBytes;
+    return !this.isOver && (this.sentBytes >= this.creditBytes || isBacklogged);
+  }
+
+  private whenUnblocked(): Promise<void> | undefined {
+    if (!this.isBlocked) return undefined;
+    this.unblocked ??= new Promise((resolve) => {
+      this.wake = resolve;
+    });
+    return this.unblocked;
+  }
+
+  private wakeIfUnblocked(): void {
+    if (this.unblocked === undefined || this.isBlocked) return;
+    this.unblocked = undefined;
+    this.wake?.();
+  }
+
+  private whenRoomForEvent(): Promise<void> | undefined {
+    return this.carrier.responses.whenRoom() ?? this.whenBudgeted();
+  }
+
+  private whenBudgeted(): Promise<void> | undefined {
+    const waiting = this.carrier.nested.unsent.whenOpen(() => this.signal);
+    waiting?.catch(() => undefined);
+    return waiting;
+  }
+}
+
+/** A sender that ignores the result must not cause an unhandled rejection. */
+function rejected(error: unknown): Promise<never> {
+  const rejection = Promise.reject(error);
+  rejection.catch(() => undefined);
+  return rejection;
+}

@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { randomBytes } from 'node:crypto';
+import { EventEmitter } from 'node:events';
+import type { ClientHttp2Stream } from 'node:http2';
+import { type TestContext, test } from 'node:test';
+import { LIMITS, present } from '../../../src/base/index.js';
+import { Deadlines } from '../../../src/client/connection/session/deadlines.js';
+import { Liveness, type LivenessOptions } from '../../../src/client/connection/session/liveness.js';
+import { deferred } from '../../../src/client/produce/pending-batches.js';
+import { LocalServer } from '../../../src/rpc/local/local-server.js';
+import { packBody } from '../../../src/wire/index.js';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+import { mockedTime } from '../../support/fakes/mocked-time.js';
+import { textsOf, withTestCluster } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
+
+const SMALL = { namespace: '/a', data: 'small' };
+const LARGE = { namespace: '/a', data: randomBytes(2 * LIMITS.clientBatchBytes) };
+
+test('steady work opens no gRPC call', (context) =>
+  withTestCluster({}, async (cluster) => {
+    const { client } = cluster;
+    await client.append(Array.from({ length: 5000 }, () => SMALL));
+    const handled = { projection: 0, group: 0 };
+    const projection = client.projection('p', { glob: '/**' });
+    const stop = new AbortController();
+    const projecting = projection.run(
+      (events) => {
+        handled.projection += events.length;
+      },
+      { signal: stop.signal },
+    );
+    const group = client.group('g', { glob: '/b/*' });
+    const working = group.run(() => void handled.group++, { signal: stop.signal });
+    const round = async (n: number): Promise<void> => {
+      await client.aggregate('/b', 0, (count) => count + 1).change(() => [{ namespace: '/b/c' }]);
+      await until('the event is handled', () => handled.group === n && handled.projection === 5000 + n);
+    };
+    await round(1);
+    await round(2);
+    const accepted = context.mock.method(LocalServer.prototype, 'accept');
+    for (let n = 3; n < 8; n++) await round(n);
+    stop.abort();
+    await Promise.all([projecting, working]);
+    const paths = accepted.mock.calls.map(({ arguments: [, { path }] }) => path);
+    assert.deepEqual(
+      paths.filter((path) => !path.includes('Peer')),
+      [],
+    );
+  })());
+
+test("a handler runs in its worker's async context, and receives and responds with large events", () =>
+  withTestCluster({}, async (cluster) => {
+    const { client } = cluster;
+    const storage = new AsyncLocalStorage<string>();
+    const data = randomBytes(3 * LIMITS.sessionPartBytes);
+    await storage.run('request', () => client.produce({ namespace: '/a', data }));
+    const stop = new AbortController();
+    let seen: string | undefined;
+    await storage.run('worker', () =>
+      client.group('g', { glob: '/a' }).run(
+        async (delivery) => {
+          await delivery.respond([{ namespace: '/b', data: delivery.event.data }]);
+          seen = storage.getStore();
+          stop.abort();
+        },
+        { signal: stop.signal },
+      ),
+    );
+    assert.equal(seen, 'worker');
+    storage.disable();
+    assert.ok(data.equals(present((await client.read({ glob: '/b' }).next()).value || undefined, 'event').data));
+  })());
+
+test('a session keeps the process alive only while it has calls', async () => {
+  const { log, nodes } = await cluster(1);
+  log.append(packBody([{ namespace: '/a', data: Buffer.from('a') }]), 1);
+  const client = clientOf(nodes);
+  const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
+  await client.get('1.1');
+  await client.get('1.1');
+  const getting = client.get('1.1');
+  const during = sockets();
+  await getting;
+  assert.ok(sockets() < during);
+  assert.equal(only(nodes).connections, 1);
+});
+
+test('a large batch takes its own connection, and keeps its place among small ones', async () => {
+  const node = only((await cluster(1)).nodes);
+  const client = clientOf([node]);
+  const hold = deferred<'append'>();
+  node.onBatch = (_, position) => (position === 0 ? hold.promise : 'append');
+  const first = client.produce(SMALL);
+  await until('the first batch has arrived', () => node.received.length === 1);
+  const receipts = Promise.all([first, client.produce(LARGE), client.produce(SMALL)]);
+  await until('both calls are open', () => node.openStreams === 2);
+  assert.deepEqual(await textsOf(client.read({ glob: '/b' })), []);
+  assert.deepEqual([node.received.length, node.connections], [1, 2]);
+  hold.resolve('append');
+  await receipts;
+  assert.deepEqual(
+    node.received.map(({ stamp }) => stamp.sequence),
+    [1, 2, 3],
+  );
+});
+
+test('a light client moves its reads to the leader, if it can reach it', async () => {
+  for (const isReachable of [true, false]) {
+    const { nodes } = await cluster(2);
+    const [follower, leader] = [only(nodes), present(nodes[1], 'node')];
+    follower.targets = { replicas: [leader.address], isLeader: false, isBusy: false, leader: leader.address };
+    if (!isReachable) await leader.kill();
+    const client = clientOf([follower]);
+    const read = () => textsOf(client.read({ glob: '/a', onReconnect: assert.ifError }));
+    for (let n = 0; n < 20; n++) await read();
+    if (isReachable) await until('a read reaches the leader', () => read().then(() => leader.reads.length > 0));
+    follower.reads.length = 0;
+    await read();
+    assert.equal(follower.reads.length, isReachable ? 0 : 1);
+  }
+});
+
+test('one timer serves deadlines in any order', async (context) => {
+  const advance = mockedTime(context);
+  const due: string[] = [];
+  const deadlines = new Deadlines<string>((name) => due.push(name));
+  deadlines.set('late', 300);
+  deadlines.set('answered', 100);
+  deadlines.set('early', 200);
+  deadlines.delete('answered');
+  for (const expected of [[], ['early'], ['early', 'late']]) {
+    await advance(100);
+    assert.deepEqual(due, expected);
+  }
+});
+
+/** Returns what is reported about a node during `ms`. */
+function reportsOf(
+  context: TestContext,
+  activity: ReturnType<LivenessOptions['activity']>,
+  ms: number,
+  answers = false,
+) {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const reports = new Set<string>();
+  const session = { ping: (done: (error: null) => void) => reports.add('ping') && answers && done(null) };
+  const liveness = new Liveness(Object.assign(new EventEmitter(), { session }) as unknown as ClientHttp2Stream, {
+    activity: () => activity,
+    minTimeoutMs: () => 0,
+    onSuspect: () => reports.add('suspect'),
+    onDead: () => reports.add('dead'),
+    onUnused: () => reports.add('unused'),
+  });
+  for (let passed = 0; passed < ms; passed += 50) context.mock.timers.tick(50);
+  liveness.stop();
+  context.mock.timers.reset();
+  return [...reports];
+}
+
+test('readers leave a silent node sooner than consumers, and an unused session ends without pings', (context) => {
+  assert.deepEqual(reportsOf(context, 'reading', 1100), ['ping', 'suspect']);
+  assert.deepEqual(reportsOf(context, 'attached', 5900), ['ping']);
+  assert.deepEqual(reportsOf(context, 'attached', 6000), ['ping', 'dead']);
+  assert.deepEqual(reportsOf(context, 'reading', 60_000, true), ['ping']);
+  assert.deepEqual(reportsOf(context, 'idle', LIMITS.sessionIdleMs), ['unused']);
+});

@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type TestContext, test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import { type CarriedHandlers, sessionHandlers } from '../../src/grpc/session/server-session.js';
+import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/rpc/index.js';
+import { decodeMessage, proto } from '../../src/wire/index.js';
+import { startFixture } from '../rpc/rpc-fixture.js';
+import { until } from '../support/until.js';
+
+const { FrameKind } = proto;
+const MiB = 1024 * 1024;
+const eventOf = (bytes: number) => ({ ...proto.Event.decode(new Uint8Array(0)), data: Buffer.alloc(bytes) });
+
+function open(id: number, name: keyof typeof CARRIED, kind = FrameKind.MESSAGE, creditBytes = 0): proto.SessionFrame {
+  return { ...frameOf(id, kind, undefined, creditBytes), method: CARRIED[name].id };
+}
+
+function get(callId: number, id = ''): proto.SessionFrame {
+  return { ...open(callId, 'get'), payload: serialise(proto.GetRequest, { stream: '', id, incarnation: '' }) };
+}
+
+function describe({ callId, kind, payload }: proto.SessionFrame): string {
+  return `${callId} ${kind === FrameKind.ABORT ? decodeMessage(proto.Failure, payload).code : kind}`;
+}
+
+const ok = (id: number): string => `${id} ${FrameKind.MESSAGE}`;
+
+/** A server whose reads last until they are cancelled, and whose gets return as many bytes as their id says. */
+async function start(context: TestContext, handlers: Partial<CarriedHandlers> = {}) {
+  const { server, address, internalErrors } = await startFixture(context);
+  const reads = new Set<AbortSignal>();
+  server.add(
+    proto.SessionServiceDefinition,
+    sessionHandlers({
+      get: async ({ id }) => (id === 'crash' ? assert.fail('a secret') : { event: eventOf(Number(id)) }),
+      read: async (_request, _stream, { signal }) => {
+        reads.add(signal);
+        await once(signal, 'abort');
+        reads.delete(signal);
+      },
+      ...handlers,
+    }),
+  );
+  const client = new RpcClient(proto.SessionServiceDefinition, address);
+  context.after(() => client.close());
+  const stream = client.duplex('session');
+  const responses = stream[Symbol.asyncIterator]();
+  const next = async (): Promise<string[]> => (await responses.next()).value?.frames.map(describe) ?? [];
+  const exchange = async (...frames: proto.SessionFrame[]): Promise<string[]> => {
+    await stream.send({ frames });
+    return await next();
+  };
+  return { server, stream, next, exchange, reads, internalErrors };
+}
+
+test('responses share a message, and a crash or a malformed request fails only its call', async (context) => {
+  const { exchange, internalErrors } = await start(context);
+  const responses = await exchange(get(1), get(2, 'crash'), { ...get(3), payload: Buffer.from([0x0a, 9]) }, get(4));
+  assert.deepEqual(responses.sort(), [ok(1), '2 INTERNAL', '3 INVALID_ARGUMENT', ok(4)]);
+  assert.deepEqual(
+    internalErrors.map(({ method }) => method),
+    [CARRIED.get.path],
+  );
+});
+
+test('a violation of the protocol ends the session', async (context) => {
+  const many = Array.from({ length: LIMITS.sessionFrames + 1 }, (_, n) => get(n + 1));
+  for (const [frames, message] of [
+    [[open(1, 'read'), get(1)], /^call_id: /],
+    [many, /^frames: 65 /],
+    [[{ ...get(1), method: 99 }], /^method: /],
+    [[{ ...get(1), kind: 99 }], /^kind: /],
+  ] as [proto.SessionFrame[], RegExp][])
+    await assert.rejects((await start(context)).exchange(...frames), { code: 'INVALID_ARGUMENT', message });
+});
+
+test("calls count against the node's limit until they are cancelled or the session ends", async (context) => {
+  const { stream, exchange, reads } = await start(context);
+  // The session itself also counts as a call.
+  const frames = Array.from({ length: LIMITS.calls - 1 }, (_, n) => open(n + 1, 'read'));
+  while (frames.length > 0) await stream.send({ frames: frames.splice(0, LIMITS.sessionFrames) });
+  assert.deepEqual(await exchange(get(5000)), ['5000 TOO_MANY_REQUESTS']);
+  await stream.send({ frames: [frameOf(7, FrameKind.ABORT)] });
+  await until('the read has ended', () => reads.size === LIMITS.calls - 2);
+  assert.deepEqual(await exchange(get(5001)), [ok(5001)]);
+  stream.cancel();
+  await until('all reads have ended', () => reads.size === 0);
+});
+
+test('a small response overtakes a large one', async (context) => {
+  const { exchange, next } = await start(context);
+  const frames = await exchange(get(1, String(8 * MiB)), get(2));
+  while (!frames.includes(ok(1))) frames.push(...(await next()));
+  assert.ok(frames.slice(0, 4).includes(ok(2)), frames.join());
+});
+
+test('a read pauses when its credit is used up', async (context) => {
+  const { exchange } = await start(context, {
+    read: async (_, stream) => {
+      for (;;) await stream.send({ content: { $case: 'events', value: { events: [eventOf(1000)] } } });
+    },
+  });
+  assert.deepEqual(await exchange(open(1, 'read', FrameKind.MESSAGE, 2000)), [ok(1), ok(1)]);
+  assert.deepEqual(await exchange(get(2)), [ok(2)]);
+  assert.deepEqual(await exchange(frameOf(1, FrameKind.UNSPECIFIED, undefined, 1000)), [ok(1)]);
+});
+
+test('a request in parts has the size limit of a message', async (context) => {
+  const { stream, exchange, next } = await start(context);
+  const { payload } = get(1, '10');
+  const first = { ...open(1, 'get', FrameKind.PART), payload: payload.subarray(0, 1) };
+  assert.deepEqual(await exchange(first, frameOf(1, FrameKind.MESSAGE, payload.subarray(1))), [ok(1)]);
+  await stream.send({ frames: [open(2, 'get', FrameKind.PART)] });
+  const part = frameOf(2, FrameKind.PART, Buffer.alloc(MiB));
+  for (let bytes = 0; bytes <= MESSAGE_BYTES_MAX; bytes += MiB) await stream.send({ frames: [part] });
+  assert.deepEqual(await next(), ['2 MESSAGE_TOO_LARGE']);
+  assert.deepEqual(await exchange(get(3)), [ok(3)]);
+});
+
+test('a failing session first reports that a running change has an unknown outcome', async (context) => {
+  const { exchange, next } = await start(context, { produce: () => new Promise(() => undefined) });
+  await exchange(open(1, 'produce', FrameKind.UNSPECIFIED));
+  assert.deepEqual(await exchange(get(1)), ['1 OUTCOME_UNKNOWN']);
+  await assert.rejects(next(), { code: 'INVALID_ARGUMENT' });
+});
+
+test('a stopping server ends a session after its last call', async (context) => {
+  const { server, exchange } = await start(context);
+  assert.deepEqual(await exchange(open(1, 'read'), get(2)), [ok(2)]);
+  const closed = server.close(3_600_000);
+  assert.deepEqual(await exchange(get(3)), [ok(3)]);
+  await assert.rejects(exchange(frameOf(1, FrameKind.ABORT)), { code: 'SHUTTING_DOWN' });
+  await closed;
+});
