@@ -10,9 +10,14 @@ const WRITE_CHECK_MS = 1;
 
 const GONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP', 'ESTALE']);
 
+interface Inode {
+  readonly dev: number | bigint;
+  readonly ino: number | bigint;
+}
+
 interface Watched {
   readonly path: string;
-  readonly inode: string | undefined;
+  readonly inode: Inode | undefined;
 }
 
 /**
@@ -40,7 +45,7 @@ export class DirectoryGuard implements Fence {
     this.stop();
     // File systems reuse the inode number of a deleted directory immediately, unless it is still open.
     this.folderDescriptor = openSync(folder, 'r');
-    this.watched = [folder, lockFile].map((path) => ({ path, inode: inodeOf(path) }));
+    this.watched = [folder, lockFile].map(watchedAt);
     this.timer = setInterval(() => this.detect(), IDLE_CHECK_MS).unref();
   }
 
@@ -78,18 +83,25 @@ export class DirectoryGuard implements Fence {
 
 function hasChanged({ path, inode }: Watched): boolean {
   try {
-    return inodeOf(path) !== inode;
+    const found = inodeOf(path, typeof inode?.ino === 'bigint');
+    return found?.ino !== inode?.ino || found?.dev !== inode?.dev;
   } catch {
     // Other errors, such as EIO, do not indicate a change of ownership. The next write reports them.
     return false;
   }
 }
 
+/** Uses BigInt only if the numbers need it, because it makes every check slower. */
+function watchedAt(path: string): Watched {
+  const inode = inodeOf(path, false);
+  const isExact = Number.isSafeInteger(inode?.ino) && Number.isSafeInteger(inode?.dev);
+  return { path, inode: isExact ? inode : inodeOf(path, true) };
+}
+
 /** Returns undefined if the path does not exist. */
-function inodeOf(path: string): string | undefined {
+function inodeOf(path: string, bigint: boolean): Inode | undefined {
   try {
-    const { dev, ino } = statSync(path, { bigint: true });
-    return `${dev}:${ino}`;
+    return statSync(path, { bigint });
   } catch (error) {
     if (GONE_CODES.has(systemCodeOf(error))) return undefined;
     throw error;

@@ -55,7 +55,13 @@ const CHECKSUM_LINE_BYTES = 9;
 
 export function encodeChecked(content: object): Buffer {
   const json = JSON.stringify({ format: STORED_FORMAT, ...content });
-  return Buffer.from(`${json}\n${checksumOf(json)}\n`);
+  // Every commit encodes a marker, so the text is converted to bytes only once.
+  const bytes = Buffer.from(`${json}\n00000000\n`);
+  const lineStart = bytes.byteLength - CHECKSUM_LINE_BYTES;
+  let checksum = crc32(bytes.subarray(0, lineStart - 1));
+  for (let at = bytes.byteLength - 2; at >= lineStart; at--, checksum >>>= 4)
+    bytes[at] = '0123456789abcdef'.charCodeAt(checksum & 15);
+  return bytes;
 }
 
 /** The decoded content and the offset at which its encoding ends. */

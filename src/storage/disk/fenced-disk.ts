@@ -1,4 +1,4 @@
-import type { Disk, DiskDatabase, DiskFile } from './disk.js';
+import type { DatabaseOptions, Disk, DiskDatabase, DiskFile } from './disk.js';
 
 /** Checks that the caller still owns its directory. Both methods throw if it does not. */
 export interface Fence {
@@ -28,8 +28,9 @@ export function fencedDisk(disk: Disk, fence: Fence): Disk {
       return file && fencedFile(file, fence);
     },
     createDatabase: async (path, options) =>
-      fencedDatabase(await checked(() => disk.createDatabase(path, options)), fence),
-    openDatabase: async (path, options) => fencedDatabase(await checked(() => disk.openDatabase(path, options)), fence),
+      fencedDatabase(await checked(() => disk.createDatabase(path, options)), options, fence),
+    openDatabase: async (path, options) =>
+      fencedDatabase(await checked(() => disk.openDatabase(path, options)), options, fence),
   };
 }
 
@@ -43,11 +44,20 @@ function fencedFile(file: DiskFile, fence: Fence): DiskFile {
   };
 }
 
-/** LevelDB creates and deletes files by path when a write fills its buffer, and on an explicit flush. */
-function fencedDatabase(database: DiskDatabase, fence: Fence): DiskDatabase {
+/** More than LevelDB's memory overhead for a key that is written or deleted. */
+const KEY_OVERHEAD_BYTES = 128;
+
+/**
+ * LevelDB creates and deletes files by path when a write finds its buffer full, and on an explicit flush. The buffer is
+ * empty after opening. Until it may be half full, a write only appends to an open file, and needs no check beforehand.
+ */
+function fencedDatabase(database: DiskDatabase, { writeBufferBytes }: DatabaseOptions, fence: Fence): DiskDatabase {
+  let writtenBytes = 0;
   return {
     async write(entries, deleteFrom, deleteTo) {
-      fence.checkRecently();
+      writtenBytes += (entries.length + Math.max(0, deleteTo - deleteFrom + 1)) * KEY_OVERHEAD_BYTES;
+      for (const { bytes } of entries) writtenBytes += bytes.byteLength;
+      if (writtenBytes > writeBufferBytes / 2) fence.checkRecently();
       await database.write(entries, deleteFrom, deleteTo);
       fence.checkRecently();
     },

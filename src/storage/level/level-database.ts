@@ -18,6 +18,9 @@ import { type Hole, inspect, subtractRange } from './table-check.js';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
 
+/** Naming the encodings keeps the library from copying the options for each write. */
+const SYNCED_PUT = { sync: true, keyEncoding: 'view', valueEncoding: 'view' } as const;
+
 /**
  * LevelDB has one background thread. More concurrent compactions would only block libuv's threads while waiting for it.
  */
@@ -76,6 +79,7 @@ class LevelDatabase implements DiskDatabase {
   async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     await this.put(entries, deleteFrom, deleteTo);
     if (this.driveCache !== undefined) await this.driveCache.flush();
+    if (this.holes.length === 0) return;
     // Newly written keys shadow those in corrupt table blocks.
     if (deleteFrom <= deleteTo) this.holes = subtractRange(this.holes, deleteFrom, deleteTo);
     const [first, last] = [entries.at(0), entries.at(-1)];
@@ -85,7 +89,7 @@ class LevelDatabase implements DiskDatabase {
   private put(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     const [first] = entries;
     if (first !== undefined && entries.length === 1 && deleteFrom > deleteTo) {
-      return this.level.put(keyOf(first.index), first.bytes, { sync: true });
+      return this.level.put(keyOf(first.index), first.bytes, SYNCED_PUT);
     }
     const batch = this.level.batch();
     for (let index = deleteFrom; index <= deleteTo; index++) batch.del(keyOf(index));
