@@ -296,6 +296,8 @@ export const LIMITS = {
   peerControlBytes: 1 * MiB,
   /** Appends and forwarded batches queued for one peer. Further messages are dropped too. */
   peerBulkBytes: 32 * MiB,
+  /** A follower that gets larger records than this gets them without delay. */
+  routineRecordBytes: 32 * KiB,
   /** The ping interval of a peer connection, which is also the ping timeout. */
   peerKeepaliveMs: 2_000,
   /** The time to connect to a peer, and for a caller to prove its identity. */

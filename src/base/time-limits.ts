@@ -22,6 +22,10 @@ export const TIME_LIMITS = {
   busyCommitNoticeMs: 15,
   /** The period to which commit notices are aligned if many Raft groups are awake. */
   commitNoticePeriodMs: 25,
+  /** How long a leader waits for the fastest followers to confirm a read, before it asks the others. */
+  readFallbackMs: 5,
+  /** How long a leader collects entries for a follower that neither the quorum nor a reader needs. */
+  followerBatchMs: 10,
   /** How long a read on a follower waits for a commit that its client knows of, before it asks the leader. */
   commitRequestMs: 3,
   /** How long a former leader waits for the outcome of its proposals. */

@@ -14,6 +14,8 @@ export interface RecordKindTraits {
    * `where known`, it does not wait.
    */
   readonly time?: 'needed' | 'where known';
+  /** Whether a follower without readers may apply the record a heartbeat interval late. */
+  readonly isRoutine?: true;
   /** Whether the record is accepted when disks are full, because it frees space or uses very little. */
   readonly isTakenUnderPressure?: true;
 }
@@ -26,16 +28,16 @@ const GROUP_KINDS = {
 
 /** The kinds of the stream state machine. */
 const STREAM_KINDS = {
-  events: { code: 2, since: 1, isShared: true, time: 'needed' },
+  events: { code: 2, since: 1, isShared: true, time: 'needed', isRoutine: true },
   settings: { code: 3, since: 1, isTakenUnderPressure: true },
   'log-begin': { code: 4, since: 1, isTakenUnderPressure: true },
-  producer: { code: 5, since: 1, time: 'where known' },
+  producer: { code: 5, since: 1, time: 'where known', isRoutine: true },
   'log-time': { code: 6, since: 1, isTakenUnderPressure: true },
-  group: { code: 13, since: 1, isTakenUnderPressure: true },
+  group: { code: 13, since: 1, isRoutine: true, isTakenUnderPressure: true },
   channel: { code: 14, since: 1 },
-  projection: { code: 15, since: FEATURES.projections.version, isTakenUnderPressure: true },
-  'aggregate-snapshot': { code: 26, since: FEATURES.snapshots.version },
-  'attributed-snapshot': { code: 27, since: FEATURES.snapshotAccounts.version },
+  projection: { code: 15, since: FEATURES.projections.version, isRoutine: true, isTakenUnderPressure: true },
+  'aggregate-snapshot': { code: 26, since: FEATURES.snapshots.version, isRoutine: true },
+  'attributed-snapshot': { code: 27, since: FEATURES.snapshotAccounts.version, isRoutine: true },
   'snapshot-discard': { code: 28, since: FEATURES.snapshotDiscarding.version, isTakenUnderPressure: true },
   erasure: { code: 47, since: FEATURES.erasure.version, time: 'where known', isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;

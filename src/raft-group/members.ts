@@ -75,7 +75,7 @@ export class Members {
 
   /**
    * Returns the candidates, in order, that could take over leadership immediately and would keep it. They must be
-   * voters, have all committed entries, and have reported free disk space, unless this node has none either.
+   * voters, be up to date, and have reported free disk space, unless this node has none either.
    */
   successorsAmong(candidates: readonly ActorId[]): NodeInstance[] {
     const { core } = this.parts;
@@ -84,7 +84,7 @@ export class Members {
       const progress = core.progressOf(actor);
       if (progress === undefined || !voters.includes(actor)) return false;
       const wouldHandBack = progress.diskPressure !== 'ok' && core.diskPressure === 'ok';
-      return progress.matchIndex >= core.commitIndex && progress.confirmedRound > 0 && !wouldHandBack;
+      return core.isUpToDate(actor) && progress.confirmedRound > 0 && !wouldHandBack;
     };
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }

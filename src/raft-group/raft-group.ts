@@ -2,12 +2,13 @@ import {
   type ActorId,
   type Counter,
   type GroupId,
+  LIMITS,
   type LogIndex,
   logIndex,
   type Term,
   type TimeBound,
 } from '../base/index.js';
-import type { Command, Proposed, StateMachine } from '../machine/index.js';
+import { type Command, type Proposed, type StateMachine, traitsOf } from '../machine/index.js';
 import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
 import { type Checkpoint, type LogRecord, type LogTail, type Membership, plainSizeOf } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
@@ -192,6 +193,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   /** Waits until a commit that another node reported is also known locally. Rejects with OUTCOME_UNKNOWN. */
   async observeCommit({ index, term }: Pick<Proposed, 'index' | 'term'>): Promise<void> {
     const { core, inbox, committed } = this.parts;
+    this.expectCommits();
     // The leader's response is the earliest evidence of the commit.
     inbox.post(() => core.learnCommitted(index, term));
     await committed.reachedByProposal(index);
@@ -203,6 +205,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     if (toLeader === undefined) throw notLeader();
     if (leader === undefined) throw noLeader();
     if (core.isLeaderOverdue(clock.nowMs())) return await this.proposer.awaitLeader(command);
+    this.expectCommits();
     if (core.isQuiesced) inbox.post(() => core.expectLeader(clock.nowMs()));
     const proposed = await toLeader.forward(leader, this.id, command);
     await this.observeCommit(proposed);
@@ -226,8 +229,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   /** Returns a read index that covers every write acknowledged before this call, once it is applied locally. */
   async confirmReadIndex(): Promise<LogIndex> {
     const index = await this.parts.readIndexes.confirm();
-    await this.parts.committed.reached(index);
-    await this.state.reached(index);
+    if (index > this.state.appliedIndex) await this.state.reached(index);
     if (!this.members.isAdmitted) throw noLeader();
     return index;
   }
@@ -269,7 +271,18 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Resolves when `index` is known to be committed. Rejects with CANCELLED on `signal`, or with SHUTTING_DOWN. */
   waitCommitted(index: LogIndex, signal?: AbortSignal): Promise<void> {
+    this.expectCommits();
     return this.parts.committed.reached(index, signal);
+  }
+
+  /**
+   * Call this before waiting for a commit or serving the local state. For the next election timeout, a follower then
+   * learns of commits within milliseconds instead of a heartbeat interval.
+   * @internal
+   */
+  expectCommits(): void {
+    const { core, clock, inbox } = this.parts;
+    if (core.role !== 'leader' && core.expectCommits(clock.nowMs())) inbox.post();
   }
 
   /** Returns the index of the record that contains this event counter, committed or not, or undefined if none does. */
@@ -316,7 +329,9 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
       if (this.stopsIfDiverged(from, message)) return;
       this.received = records;
       if (message.type === 'append') this.members.observeLeaderCommit(message.commitIndex);
-      core.step(from, message, clock.nowMs());
+      const nowMs = clock.nowMs();
+      core.step(from, message, nowMs);
+      if (!records.every(isRoutine)) core.expectCommits(nowMs);
     });
   }
 
@@ -426,7 +441,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.processOutput();
     this.proposer.flush();
     this.replicator.sendAll();
-    this.processOutput();
+    if (this.core.hasOutput) this.processOutput();
     this.replicator.persist();
     this.handleCommit();
     this.handleRoleChange();
@@ -477,4 +492,9 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.parts.roles.wake();
     this.parts.observer.roleChanged(role, term, leader);
   }
+}
+
+/** Whether a follower can stay passive after this record. Collecting large records would save nothing. */
+function isRoutine({ kind, bytes }: LogRecord): boolean {
+  return traitsOf(kind).isRoutine === true && bytes.byteLength <= LIMITS.routineRecordBytes;
 }

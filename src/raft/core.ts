@@ -11,15 +11,15 @@ import { type EventRejection, eventRejection } from './disk-pressure.js';
 import { contradictedIndex } from './divergence.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
-import { acknowledgeDurable, installSnapshot, isLeaderOverdue } from './follower.js';
+import { acknowledgeDurable, expectCommits, installSnapshot, isLeaderOverdue } from './follower.js';
 import {
   type AppendPlan,
-  addRead,
   advanceCommit,
   appendConfiguration,
   type ChangeRejection,
   changeRejection,
   fillAppend,
+  leaderDeadlineMs,
   matchIndexOf,
   planAppend,
   type SnapshotPlan,
@@ -27,9 +27,11 @@ import {
   tickLeader,
 } from './leader.js';
 import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
+import { needsCommitNotice } from './passive-followers.js';
 import type { Progress } from './progress.js';
 import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
 import { isQuorum } from './quorum.js';
+import { addRead } from './reads.js';
 import { type CoreOptions, type LeaderRole, RaftOutput, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
 import type { TermStart } from './term-index.js';
@@ -127,7 +129,8 @@ export class RaftCore {
 
   /** The servers that this one replicates to. Empty if it is not the leader. */
   get followers(): ActorId[] {
-    return [...(this.leading?.progress.keys() ?? [])];
+    const { leading } = this;
+    return leading === undefined ? [] : [...leading.progress.keys()];
   }
 
   get diskPressure(): DiskPressure {
@@ -141,13 +144,20 @@ export class RaftCore {
     return this.leading?.progress.get(actor);
   }
 
+  /** Whether a follower has all committed entries, except for those of a current batch (passive-followers.ts). */
+  isUpToDate(actor: ActorId): boolean {
+    const { commitIndex, nowMs, settings } = this.server;
+    const progress = this.leading?.progress.get(actor);
+    if (progress === undefined) return false;
+    const getsBatches = progress.isPassive && progress.acknowledgedSentMs > nowMs - settings.heartbeatIntervalMs;
+    return getsBatches || progress.matchIndex >= commitIndex;
+  }
+
   /** When {@link tick} should next be called, unless other input arrives first. */
   get nextDeadlineMs(): number {
     const { role } = this.server;
-    if (this.isQuiesced) return Number.POSITIVE_INFINITY;
-    if (role.name === 'leader')
-      return Math.min(role.heartbeatDueMs, role.transfer?.untilMs ?? Number.POSITIVE_INFINITY);
-    return this.server.mayCampaign ? this.server.campaignDueMs : Number.POSITIVE_INFINITY;
+    if (role.name === 'leader') return leaderDeadlineMs(role);
+    return !this.isQuiesced && this.server.mayCampaign ? this.server.campaignDueMs : Number.POSITIVE_INFINITY;
   }
 
   /** Whether the Raft group is idle, so that this server neither sends nor expects heartbeats. */
@@ -181,9 +191,8 @@ export class RaftCore {
     this.observe(nowMs);
     this.server.awakeGroups = awakeGroups;
     const { role } = this.server;
-    if (this.isQuiesced) return;
     if (role.name === 'leader') tickLeader(this.server, role);
-    else if (this.server.mayCampaign && nowMs >= this.server.campaignDueMs) startPreVote(this.server);
+    else if (nowMs >= this.nextDeadlineMs) startPreVote(this.server);
   }
 
   /** See {@link contradictedIndex}. Passing such a message to {@link step} fails an assertion. */
@@ -252,6 +261,7 @@ export class RaftCore {
   readIndex(requestId: number, nowMs: number): boolean {
     this.observe(nowMs);
     const { server } = this;
+    expectCommits(server);
     if (server.role.name === 'follower') wakeFollower(server, server.role);
     if (server.role.name === 'leader') addRead(server, server.role, server.self, requestId);
     else if (server.leader !== undefined)
@@ -271,8 +281,8 @@ export class RaftCore {
     const { server } = this;
     server.durability.stepCompleted(step);
     // Drop held messages from an earlier term, because the entries that they refer to may have been truncated.
-    const free = server.durability.release().filter(({ message }) => message.term >= server.term);
-    server.output.messages.push(...free);
+    for (const held of server.durability.release())
+      if (held.message.term >= server.term) server.output.messages.push(held);
     if (step.hardState !== undefined && server.durability.hardStateIsDurable) hardStatePersisted(server);
     if (server.role.name === 'leader') advanceCommit(server, server.role);
     acknowledgeDurable(server);
@@ -368,11 +378,18 @@ export class RaftCore {
     this.leading?.progress.get(to)?.probeFrom(this.server.log.lastIndex);
   }
 
-  /** Whether any connected follower has an entry that it does not yet know to be committed. */
+  /** Whether any follower waits for a commit index that it has not been sent. */
   get owesCommitNotices(): boolean {
-    for (const { linkOpen, matchIndex, commitIndexSent } of this.leading?.progress.values() ?? [])
-      if (linkOpen && Math.min(matchIndex, this.server.commitIndex) > commitIndexSent) return true;
+    const { server, leading } = this;
+    if (leading === undefined) return false;
+    for (const progress of leading.progress.values()) if (needsCommitNotice(server, leading, progress)) return true;
     return false;
+  }
+
+  /** Reports that something on this node waits for new commits. Returns whether that may have produced output. */
+  expectCommits(nowMs: number): boolean {
+    this.observe(nowMs);
+    return expectCommits(this.server);
   }
 
   /** Sends the commit index to followers that have not received it with an append. */
@@ -393,6 +410,10 @@ export class RaftCore {
     if (role.name !== 'leader') return false;
     wakeLeader(this.server, role);
     return startTransfer(this.server, role, to);
+  }
+
+  get hasOutput(): boolean {
+    return !this.server.output.isEmpty;
   }
 
   takeOutput(): RaftOutput {

@@ -118,6 +118,7 @@ export class Durability {
 
   /** Returns the held messages that may now be sent, oldest first. */
   release(): Outbound[] {
+    if (this.held.length === 0) return [];
     const free = this.held.filter(({ version }) => version <= this.durableVersion);
     if (free.length > 0) this.held = this.held.filter(({ version }) => version > this.durableVersion);
     return free.map(({ outbound }) => outbound);

@@ -1,7 +1,8 @@
 import { type ActorId, assert, FlotillaError, type LogIndex, logIndex, term } from '../base/index.js';
 import type { IndexedConfiguration } from './configuration.js';
 import { acceptedEntries, reportedPressure } from './disk-pressure.js';
-import type { Append, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
+import type { Append, AppendResult, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
+import { isPassive, observeAppend, stayActive } from './passive-followers.js';
 import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.js';
 import type { ServerState } from './server-state.js';
 import type { TermStart } from './term-index.js';
@@ -9,6 +10,7 @@ import type { TermStart } from './term-index.js';
 /** Handles AppendEntries (dissertation, figure 3.1). The message's term must equal this server's. */
 export function handleAppend(server: ServerState, from: ActorId, message: Append): void {
   followLeader(server, from);
+  observeAppend(server, message);
   const { log } = server;
   if (message.previousIndex < log.beginIndex) {
     // Entries before the start of the log are committed, so they match every leader's log.
@@ -150,14 +152,27 @@ export function acknowledge(server: ServerState, leader: ActorId, isRequested: b
   const isAllDurable = index === server.matchedIndex;
   if (index <= server.acknowledgedIndex && !(isRequested && isAllDurable)) return;
   server.acknowledgedIndex = index;
-  server.send(leader, {
+  server.hasReportedPassive = isPassive(server);
+  const result: AppendResult = {
     type: 'append-result',
     term: server.term,
     accepted: true,
     index,
     hintIndex: logIndex(0),
     hintTerm: term(0),
-  });
+  };
+  server.send(leader, server.hasReportedPassive ? { passive: true, ...result } : result);
+}
+
+/** Keeps this server from being passive for a while. Returns whether it must tell its leader. */
+export function expectCommits(server: ServerState): boolean {
+  const { role } = server;
+  stayActive(server);
+  if (!server.hasReportedPassive || role.name !== 'follower' || role.leader === undefined) return false;
+  // A quiesced follower knows every commit, and gets the next entry without delay.
+  if (role.quiescence !== 'awake') return false;
+  acknowledge(server, role.leader, true);
+  return true;
 }
 
 export function followLeader(server: ServerState, leader: ActorId): void {

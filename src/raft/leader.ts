@@ -1,4 +1,4 @@
-import { type ActorId, assert, LIMITS, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
+import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
 import {
   type Configuration,
   changeConfiguration,
@@ -11,18 +11,22 @@ import {
   withIdentities,
 } from './configuration.js';
 import { recordPressure, yieldUnderPressure } from './disk-pressure.js';
+import { COMMIT_NOTICE, heartbeatsCoveredUntilMs, lacksCommit, sendHeartbeat } from './heartbeats.js';
 import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.js';
+import { holdsForBatch, needsCommitNotice, releaseBatch } from './passive-followers.js';
 import { Progress } from './progress.js';
 import {
   asksToQuiesce,
   considerQuiescing,
   handleQuiesceResponse,
+  isQuiesced,
   nextHeartbeatMs,
   quiesceOnceAgreed,
   wakeLeader,
 } from './quiescence.js';
 import { committedIndex, isQuorum } from './quorum.js';
-import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
+import { confirmReads, widenReadRound } from './reads.js';
+import type { LeaderRole, ServerState } from './server-state.js';
 import { isResponsive, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 import { startTransfer, transferIfCaughtUp } from './transfer.js';
 
@@ -53,6 +57,11 @@ export function becomeLeader(server: ServerState): void {
     noopIndex,
     reads: [],
     round: 0,
+    confirmed: { round: 0, by: [] },
+    readRound: undefined,
+    fullRound: { startedMs: server.nowMs, isSparse: false },
+    committedBy: [],
+    batch: { releasedIndex: noopIndex, dueMs: Number.POSITIVE_INFINITY },
     heartbeatDueMs: server.nowMs,
     sparseRoundMs: Number.NEGATIVE_INFINITY,
     transfer: undefined,
@@ -80,7 +89,7 @@ function trackMembers(server: ServerState, role: LeaderRole): void {
 function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
   const former = [...role.progress.keys()].filter((actor) => !isMember(server.configuration, actor));
   if (former.length === 0) return;
-  sendCommitNotices(server, role);
+  sendFinalCommitNotices(server, role);
   for (const actor of former) role.progress.delete(actor);
 }
 
@@ -150,7 +159,7 @@ function isReadyToVote(server: ServerState, progress: Progress | undefined): boo
  * whole log, because a voter that is behind might lose the election and cost a full timeout.
  */
 function stepDownAfterRemoval(server: ServerState, role: LeaderRole): void {
-  sendCommitNotices(server, role);
+  sendFinalCommitNotices(server, role);
   // Send a regular heartbeat, so that the followers stop treating this node's liveness as a sign of a live leader.
   if (wasSparse(server, role)) startHeartbeatRound(server, role);
   if (!startTransfer(server, role, undefined)) server.becomeFollower(server.term, undefined);
@@ -176,7 +185,9 @@ export function planAppend(server: ServerState, role: LeaderRole, to: ActorId): 
   const progress = role.progress.get(to);
   if (progress === undefined || !progress.mayAppend(server.settings.replicationWindow)) return undefined;
   if (progress.needsSnapshot(server.log.beginIndex)) return undefined;
-  if (progress.state === 'replicate' && progress.nextIndex > server.log.lastIndex) return undefined;
+  const isPipelined = progress.state === 'replicate';
+  if (isPipelined && (progress.nextIndex > server.log.lastIndex || holdsForBatch(server, role, to, progress)))
+    return undefined;
   return { to, term: server.term, previousIndex: logIndex(progress.nextIndex - 1), lastIndex: server.log.lastIndex };
 }
 
@@ -226,8 +237,11 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
     `node ${from} acknowledged entry ${message.index}, which this leader does not have`,
   );
   progress.acknowledged(message.index, server.nowMs);
+  progress.isPassive = message.passive === true;
   advanceCommit(server, role);
   if (server.role !== role) return;
+  if (progress.commitIndexSent < progress.readIndex && lacksCommit(server, progress))
+    sendHeartbeat(server, role, from, COMMIT_NOTICE);
   if (isLearner(server.configuration, from)) {
     progress.measureCatchUp(server.log.lastIndex, server.nowMs, server.settings.electionTimeoutMs);
     advanceMembershipChange(server, role);
@@ -279,6 +293,7 @@ export function advanceCommit(server: ServerState, role: LeaderRole): void {
   if (index <= server.commitIndex || server.log.termAt(index) !== server.term) return;
   const first = server.commitIndex < role.noopIndex;
   server.commitIndex = index;
+  role.committedBy = server.votingFollowers(({ matchIndex }) => matchIndex >= index);
   if (first) {
     // Reads that arrived before the first commit use this index.
     for (const read of role.reads) read.index ??= index;
@@ -287,14 +302,22 @@ export function advanceCommit(server: ServerState, role: LeaderRole): void {
   advanceMembershipChange(server, role);
 }
 
-/** Sends the commit index to followers that lack it. No response is needed, since the next heartbeat repeats it. */
+/** Sends the commit index to followers that wait for it. If a notice is lost, the next heartbeat repeats it. */
 export function sendCommitNotices(server: ServerState, role: LeaderRole): void {
-  for (const [peer, progress] of role.progress) {
-    const index = logIndex(Math.min(progress.matchIndex, server.commitIndex));
-    if (!progress.linkOpen || index <= progress.commitIndexSent) continue;
-    progress.commitIndexSent = index;
-    server.send(peer, { type: 'heartbeat', term: server.term, commitIndex: index, round: 0, quiesce: false });
-  }
+  for (const [peer, progress] of role.progress)
+    if (needsCommitNotice(server, role, progress)) sendHeartbeat(server, role, peer, COMMIT_NOTICE);
+}
+
+/** Includes passive followers, because no further heartbeat may follow. */
+function sendFinalCommitNotices(server: ServerState, role: LeaderRole): void {
+  for (const [peer, progress] of role.progress)
+    if (lacksCommit(server, progress)) sendHeartbeat(server, role, peer, COMMIT_NOTICE);
+}
+
+export function leaderDeadlineMs({ quiescence, readRound, heartbeatDueMs, batch, transfer }: LeaderRole): number {
+  const readDueMs = readRound?.dueMs ?? Number.POSITIVE_INFINITY;
+  if (quiescence.name === 'quiesced') return readDueMs;
+  return Math.min(readDueMs, heartbeatDueMs, batch.dueMs, transfer?.untilMs ?? Number.POSITIVE_INFINITY);
 }
 
 export function tickLeader(server: ServerState, role: LeaderRole): void {
@@ -302,28 +325,37 @@ export function tickLeader(server: ServerState, role: LeaderRole): void {
     role.transfer = undefined;
     advanceMembershipChange(server, role);
   }
-  if (server.role !== role || server.nowMs < role.heartbeatDueMs) return;
+  if (server.nowMs >= role.batch.dueMs) releaseBatch(server, role);
+  if (server.role === role && !isQuiesced(server) && server.nowMs >= role.heartbeatDueMs) heartbeatIsDue(server, role);
+  const { readRound } = role;
+  if (server.role !== role || readRound === undefined || server.nowMs < readRound.dueMs) return;
+  if (readRound.asked === 'all') startHeartbeatRound(server, role);
+  else widenReadRound(server, role, readRound.asked);
+}
+
+function heartbeatIsDue(server: ServerState, role: LeaderRole): void {
   checkQuorum(server, role);
   if (server.role !== role) return;
+  role.heartbeatDueMs = heartbeatsCoveredUntilMs(server, role);
+  if (server.nowMs < role.heartbeatDueMs) return;
   yieldUnderPressure(server, role);
   considerQuiescing(server, role);
   startHeartbeatRound(server, role);
   quiesceOnceAgreed(server, role);
 }
 
+/** Starts a round with all followers. */
 export function startHeartbeatRound(server: ServerState, role: LeaderRole): void {
   role.round++;
-  const quiesce = asksToQuiesce(role);
-  if (!quiesce) wakeLeader(server, role);
+  if (!asksToQuiesce(role)) wakeLeader(server, role);
   const sparse = isSparse(server);
   if (sparse) role.sparseRoundMs = server.nowMs;
+  role.fullRound = { startedMs: server.nowMs, isSparse: sparse };
+  role.readRound = undefined;
+  // All followers get the next entry at once, which shows whether others have become faster.
+  role.committedBy = [];
   role.heartbeatDueMs = nextHeartbeatMs(server, sparse && trustsQuorum(server, role));
-  const heartbeat = { type: 'heartbeat', term: server.term, round: role.round, quiesce } as const;
-  for (const [peer, progress] of role.progress) {
-    const index = logIndex(Math.min(progress.matchIndex, server.commitIndex));
-    progress.commitIndexSent = index;
-    server.send(peer, sparse ? { ...heartbeat, commitIndex: index, sparse } : { ...heartbeat, commitIndex: index });
-  }
+  for (const peer of role.progress.keys()) sendHeartbeat(server, role, peer, role.round);
   confirmReads(server, role);
 }
 
@@ -334,39 +366,6 @@ function checkQuorum(server: ServerState, role: LeaderRole): void {
   for (const peer of role.progress.keys())
     server.send(peer, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });
   server.becomeFollower(server.term, undefined);
-}
-
-/**
- * Queues a read from `from`, to be confirmed by the next heartbeat round that starts. If too many are queued, the read
- * is dropped and its server retries.
- */
-export function addRead(server: ServerState, role: LeaderRole, from: ActorId, requestId: number): void {
-  if (role.reads.length >= LIMITS.pendingReadIndexes) return;
-  const index = server.commitIndex >= role.noopIndex ? server.commitIndex : undefined;
-  role.reads.push({ from, requestId, index, round: role.round + 1 });
-  if (confirmedRound(server, role) === role.round) startHeartbeatRound(server, role);
-}
-
-function confirmReads(server: ServerState, role: LeaderRole): void {
-  const round = confirmedRound(server, role);
-  const waiting: WaitingRead[] = [];
-  for (const read of role.reads) {
-    const { from, requestId, index } = read;
-    if (index === undefined || read.round > round) waiting.push(read);
-    else if (from === server.self) server.output.reads.push({ requestId, index });
-    // A removed server receives no more entries, and would wait for the index forever.
-    else if (role.progress.has(from))
-      server.send(from, { type: 'read-index-response', term: server.term, requestId, index });
-  }
-  role.reads = waiting;
-  if (round === role.round && waiting.some((read) => read.round > round)) startHeartbeatRound(server, role);
-}
-
-/** Returns the latest round that a quorum has acknowledged. */
-function confirmedRound(server: ServerState, role: LeaderRole): number {
-  return committedIndex(server.configuration, (actor) =>
-    logIndex(actor === server.self ? role.round : (role.progress.get(actor)?.confirmedRound ?? 0)),
-  );
 }
 
 export function matchIndexOf(server: ServerState, role: LeaderRole, actor: ActorId): LogIndex {

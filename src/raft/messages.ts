@@ -58,6 +58,8 @@ export interface AppendResult {
   readonly hintIndex: LogIndex;
   /** If rejected, the follower's term at `hintIndex`. */
   readonly hintTerm: Term;
+  /** Set if nobody on the sender's node waits for new entries (passive-followers.ts). Default: false. */
+  readonly passive?: boolean;
 }
 
 export interface Heartbeat {

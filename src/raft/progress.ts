@@ -15,6 +15,7 @@ interface Timing {
 interface InFlight {
   readonly lastIndex: LogIndex;
   readonly bytes: number;
+  readonly sentMs: number;
 }
 
 /**
@@ -41,6 +42,12 @@ export class Progress {
   diskPressure: DiskPressure = 'ok';
   /** The highest commit index sent to the follower. */
   commitIndexSent: LogIndex = logIndex(0);
+  /** The last read index sent to the follower, whose readers wait until it knows that index to be committed. */
+  readIndex: LogIndex = logIndex(0);
+  /** Whether the follower's last acknowledgement reported that it is passive (passive-followers.ts). */
+  isPassive = false;
+  /** When the latest append that the follower has acknowledged was sent. */
+  acknowledgedSentMs = Number.NEGATIVE_INFINITY;
   /** For a learner, whether it has caught up and can be promoted. */
   keepsUp = false;
   private catchUpRound: { readonly through: LogIndex; readonly sinceMs: number };
@@ -76,7 +83,7 @@ export class Progress {
     }
     assert(lastIndex >= this.nextIndex, 'a pipelined append must not end before nextIndex');
     if (this.inFlight.length === 0) this.unansweredSinceMs = nowMs;
-    this.inFlight.push({ lastIndex, bytes });
+    this.inFlight.push({ lastIndex, bytes, sentMs: nowMs });
     this.inFlightBytes += bytes;
     this.nextIndex = logIndex(lastIndex + 1);
   }
@@ -89,6 +96,7 @@ export class Progress {
     }
     while (this.inFlight[0] !== undefined && this.inFlight[0].lastIndex <= index) {
       this.inFlightBytes -= this.inFlight[0].bytes;
+      this.acknowledgedSentMs = this.inFlight[0].sentMs;
       this.inFlight.shift();
     }
     if (this.snapshot !== undefined && this.matchIndex < this.snapshot.index) return;
@@ -137,6 +145,7 @@ export class Progress {
   /** Enters the `probe` state, starting at `nextIndex`. */
   probeFrom(nextIndex: LogIndex): void {
     this.state = 'probe';
+    this.isPassive = false;
     this.probeSentAtMs = undefined;
     this.snapshot = undefined;
     this.inFlight = [];

@@ -11,16 +11,17 @@ import { suspectFollower, trustsQuorum, wasSparse } from './sparse-heartbeats.js
  * TiKV's hibernation, except that the leader quiesces only after every reachable follower has agreed. It wakes when a
  * follower returns or the quorum is lost.
  *
- * The leader sets `quiesce` on a heartbeat round once each of those followers has the whole log and has been sent the
- * commit index. A follower that agrees stops its election timer and replies. If a request or reply is lost, the leader
+ * The leader sets `quiesce` on a heartbeat round once each of those followers has the whole log, and that log is
+ * committed. A follower that agrees stops its election timer and replies. If a request or reply is lost, the leader
  * stays awake and its next heartbeat wakes the followers. A delayed reply names an old round. A delayed request either
  * no longer matches the log or is followed by a heartbeat.
  *
  * A quiesced server relies on the driver, which monitors nodes instead of Raft groups and reports silent nodes
- * (`RaftCore.peerPresence`) and link changes. Any input wakes the server. A campaigning member wakes the leader if it
- * can reach it. Otherwise a follower rejects its pre-vote and asks the leader for a heartbeat. A former leader sends
- * none, so that follower times out one election timeout later. Quiescence does not affect safety: votes, commits and
- * reads follow the usual rules.
+ * (`RaftCore.peerPresence`) and link changes. Any input except a read wakes the server.
+ *
+ * A campaigning member wakes the leader if it can reach it. Otherwise a follower rejects its pre-vote and asks the
+ * leader for a heartbeat. A former leader sends none, so that follower times out one election timeout later. Quiescence
+ * does not affect safety: votes, commits and reads follow the usual rules.
  *
  * docs/internals/multi-raft.md lists further failure cases.
  */
@@ -35,12 +36,12 @@ export function considerQuiescing(server: ServerState, role: LeaderRole): void {
   role.quiescence = isIdle(server, role) ? { name: 'asking', round: role.round + 1, agreed: new Set() } : AWAKE;
 }
 
-/** Whether the current round asks the followers to quiesce. Any other round wakes them. */
+/** Whether the current round asks the followers to quiesce. Any other regular round wakes them. */
 export function asksToQuiesce(role: LeaderRole): boolean {
   return role.quiescence.name === 'asking' && role.quiescence.round === role.round;
 }
 
-/** Records a follower's agreement to quiesce. A later request for a heartbeat withdraws it. */
+/** Records a follower's agreement to quiesce. A later refusal or request for a heartbeat withdraws it. */
 export function handleQuiesceResponse(
   server: ServerState,
   role: LeaderRole,
@@ -49,8 +50,10 @@ export function handleQuiesceResponse(
 ): void {
   const { quiescence } = role;
   if (quiescence.name !== 'asking') return;
-  if (!answer.quiesced && answer.round === 0) quiescence.agreed.delete(from);
-  if (!answer.quiesced || answer.round !== quiescence.round) return;
+  // Later rounds were started for reads, and repeat the request.
+  const isCurrent = answer.round >= quiescence.round;
+  if (!answer.quiesced && (isCurrent || answer.round === 0)) quiescence.agreed.delete(from);
+  if (!answer.quiesced || !isCurrent) return;
   quiescence.agreed.add(from);
   quiesceOnceAgreed(server, role);
 }
@@ -68,6 +71,15 @@ export function quiesceOnceAgreed(server: ServerState, role: LeaderRole): void {
 /** Whether the follower's link is open and its node is not silent. */
 function isPresent(server: ServerState, follower: ActorId, progress: Progress): boolean {
   return progress.linkOpen && !server.silentPeers.has(follower);
+}
+
+/** Whether the leader forms a quorum with those of `followers` that are present. */
+export function isPresentQuorum(server: ServerState, followers: readonly ActorId[]): boolean {
+  const { self, configuration, openLinks, silentPeers } = server;
+  return isQuorum(
+    configuration,
+    (actor) => actor === self || (followers.includes(actor) && openLinks.has(actor) && !silentPeers.has(actor)),
+  );
 }
 
 /**
@@ -94,9 +106,10 @@ export function wakeLeader(server: ServerState, role: LeaderRole): void {
   role.quiescence = AWAKE;
 }
 
-/** Every message wakes the leader, except a reply that confirms quiescence and a late vote response. */
-export function wakesLeader(message: Message): boolean {
-  return message.type !== 'vote-response' && !(message.type === 'heartbeat-result' && message.quiesced);
+/** Every message wakes the leader, except a read, a reply that confirms quiescence and a late vote response. */
+export function wakesLeader({ term }: ServerState, message: Message): boolean {
+  if (message.type === 'heartbeat-result') return !message.quiesced || message.diskPressure !== undefined;
+  return message.type === 'read-index-request' ? message.term !== term : message.type !== 'vote-response';
 }
 
 /** Aligns heartbeats across Raft groups, so that those for one node share a frame. */
@@ -107,7 +120,7 @@ export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = fal
 
 function isIdle(server: ServerState, role: LeaderRole): boolean {
   const { settings, log, commitIndex, configuration, durability } = server;
-  if (settings.quiescence !== true || role.transfer !== undefined || role.reads.length > 0) return false;
+  if (settings.quiescence !== true || role.transfer !== undefined) return false;
   // Stay awake, because heartbeat responses show when a follower has enough disk space to take over.
   if (server.diskPressure !== 'ok') return false;
   if (commitIndex < role.noopIndex || commitIndex !== log.lastIndex || durability.durableIndex !== log.lastIndex)
@@ -121,7 +134,7 @@ function isIdle(server: ServerState, role: LeaderRole): boolean {
     if (!isPresent(server, follower, progress)) continue;
     present.add(follower);
     if (progress.state !== 'replicate' || progress.diskPressure !== 'ok') return false;
-    if (progress.matchIndex !== log.lastIndex || progress.commitIndexSent !== commitIndex) return false;
+    if (progress.matchIndex !== log.lastIndex) return false;
   }
   // A leader without a quorum has to step down.
   return isQuorum(configuration, (actor) => present.has(actor));

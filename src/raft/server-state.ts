@@ -18,6 +18,8 @@ export interface Settings {
    * `LIMITS.awakeGroups`.
    */
   readonly sparseAbove?: number;
+  /** How long after its last reader a follower becomes passive. Default: the election timeout. */
+  readonly passiveAfterMs?: number | undefined;
 }
 
 export interface FollowerRole {
@@ -63,6 +65,16 @@ export interface LeaderRole {
   reads: WaitingRead[];
   /** Number of the last heartbeat round that was started. */
   round: number;
+  /** The latest round that a quorum has acknowledged, and the followers that formed that quorum. */
+  confirmed: { readonly round: number; readonly by: readonly ActorId[] };
+  /** Set while a round for reads is unconfirmed: the followers that it went to, and when it is late. */
+  readRound: { readonly asked: readonly ActorId[] | 'all'; readonly dueMs: number } | undefined;
+  /** The last regular round, which went to all followers. */
+  fullRound: { readonly startedMs: number; readonly isSparse: boolean };
+  /** The followers that formed the quorum of the last commit since that round. */
+  committedBy: readonly ActorId[];
+  /** Entries after `releasedIndex` may be held back from passive followers until `dueMs`. */
+  readonly batch: { releasedIndex: LogIndex; dueMs: number };
   heartbeatDueMs: number;
   /** When the last sparse round began. */
   sparseRoundMs: number;
@@ -102,6 +114,11 @@ export class RaftOutput {
   snapshotResults: { readonly from: ActorId; readonly index: LogIndex; readonly receivedBytes: number }[] = [];
   /** The number of elections and pre-votes started since the output was last collected. */
   campaigns = 0;
+
+  get isEmpty(): boolean {
+    const items = this.messages.length + this.reads.length + this.ownEntries.length + this.snapshotResults.length;
+    return items + this.campaigns === 0 && this.acceptedFrom === undefined && this.snapshotChunk === undefined;
+  }
 }
 
 export interface CoreOptions {
@@ -154,6 +171,12 @@ export class ServerState {
   private deadlineDrawnMs: number;
   /** When this term's leader was last heard from. */
   leaderHeardMs = Number.NEGATIVE_INFINITY;
+  /** When the last append arrived. */
+  appendHeardMs = Number.NEGATIVE_INFINITY;
+  /** When this server becomes a passive follower (passive-followers.ts). */
+  activeUntilMs = Number.POSITIVE_INFINITY;
+  /** Whether the last acknowledgement in this term reported that. */
+  hasReportedPassive = false;
   /** The number of terms since this server last was the leader or heard from one. */
   leaderlessTerms = 0;
   /** The number of awake Raft groups on this node, as of the last tick. */
@@ -261,11 +284,22 @@ export class ServerState {
     return (this.followsSparsely ? LIMITS.missedSparseHeartbeats : 1) * this.settings.electionTimeoutMs;
   }
 
+  /** Returns the voters among this leader's followers whose progress satisfies `isSought`. */
+  votingFollowers(isSought: (progress: Progress) => boolean): ActorId[] {
+    const found: ActorId[] = [];
+    if (this.role.name !== 'leader') return found;
+    this.role.progress.forEach((progress, actor) => {
+      if (isSought(progress) && isVoter(this.configuration, actor)) found.push(actor);
+    });
+    return found;
+  }
+
   setHardState(next: HardState): void {
     if (next.term === this.hardState.term && next.vote === this.hardState.vote) return;
     if (next.term > this.hardState.term) {
       this.matchedIndex = this.commitIndex;
       this.acknowledgedIndex = this.commitIndex;
+      this.hasReportedPassive = false;
       this.leaderlessTerms++;
     }
     this.hardState = next;

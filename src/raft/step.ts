@@ -2,13 +2,7 @@ import { type ActorId, type FlotillaError, invalidArgument, LIMITS, unreachable 
 import { isVoter } from './configuration.js';
 import { handleVoteRequest, handleVoteResponse, startElection } from './election.js';
 import { handleAppend, handleHeartbeat, handleSnapshotChunk } from './follower.js';
-import {
-  addRead,
-  handleAppendResult,
-  handleHeartbeatResult,
-  handleSnapshotResult,
-  startHeartbeatRound,
-} from './leader.js';
+import { handleAppendResult, handleHeartbeatResult, handleSnapshotResult, startHeartbeatRound } from './leader.js';
 import { isPreVote, leaderOf, type Message, type ReplicaNotice } from './messages.js';
 import {
   expectsFewHeartbeats,
@@ -19,6 +13,7 @@ import {
   wakeFollower,
   wakesLeader,
 } from './quiescence.js';
+import { addRead } from './reads.js';
 import type { FollowerRole, ServerState } from './server-state.js';
 import { suspectFollower, wasSparse } from './sparse-heartbeats.js';
 
@@ -123,7 +118,7 @@ function wakeByMessage(server: ServerState, from: ActorId, message: Message): vo
   if (role.name === 'follower' && expectsFewHeartbeats(role) && campaigns) wakeByCampaign(server, role, from);
   if (role.name !== 'leader') return;
   if (isQuiesced(server)) {
-    if (wakesLeader(message)) startHeartbeatRound(server, role);
+    if (wakesLeader(server, message)) startHeartbeatRound(server, role);
   } else if (missesLeader(server, message) && wasSparse(server, role)) {
     suspectFollower(server, role, from);
     startHeartbeatRound(server, role);

@@ -83,6 +83,7 @@ export class Simulation {
       cacheBytes: Math.floor(512 * 2 ** (10 * this.random())),
       quiescence: this.quiescence,
       sparseHeartbeats: seed % 4 === 3,
+      passiveAfterMs: seed % 3 === 0 ? undefined : 2,
       usesJournal: withStaleFiles(hasStaleFiles ? 0.8 : 0.3),
       stats: this.stats,
       bug,

@@ -15,8 +15,7 @@ export function emptyStats() {
     /** Committed Raft configurations. */
     memberChanges: 0,
     transfers: 0,
-    /** Times that a replica of an idle Raft group quiesced. */
-    quiesced: 0,
+    ...noSavedMessages(),
     /** Processes that stopped themselves after a failed fsync, a full disk or corruption found at run time. */
     failStops: 0,
     ...noCorruption(),
@@ -55,6 +54,17 @@ export function emptyStats() {
     erasures: 0,
     purges: 0,
     ...noTimeChanges(),
+  };
+}
+
+function noSavedMessages() {
+  return {
+    /** Times that a replica of an idle Raft group quiesced. */
+    quiesced: 0,
+    /** Heartbeats that a leader sent for reads while it stayed quiesced. */
+    quiescedReads: 0,
+    /** Acknowledgements of passive followers. */
+    passiveAcknowledgements: 0,
   };
 }
 

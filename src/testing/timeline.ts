@@ -89,6 +89,7 @@ export class Timeline {
   async idle(): Promise<void> {
     await this.quiet(BUSY_ITERATIONS);
     for (let round = 0; round < COMMIT_ROUNDS && !this.isBusy && this.awaitsCommit; round++) {
+      for (const { streams } of this.network.hosts) for (const { group } of streams) group.expectCommits();
       this.raftClock.skip(LIMITS.commitNoticeMs);
       await this.quiet(BUSY_ITERATIONS);
     }

@@ -266,7 +266,8 @@ test('after a resync, a leader reconfigures only a few streams at a time, and fi
   cluster.loses = () => {
     for (const actor of [1, 2]) {
       const joint = groupsOn(actor).filter(
-        ({ role, membership }) => role === 'leader' && membership.outgoing.includes(3),
+        ({ role, members: { latest, committed } }) =>
+          role === 'leader' && [...latest.outgoing, ...committed.outgoing].includes(3),
       );
       most = Math.max(most, joint.length);
     }

@@ -167,21 +167,23 @@ test('a woken leader gives its followers time to respond before it checks the qu
   assert.equal(cluster.node(1).core.role, 'leader', 'quiesced time does not count as silence');
 });
 
-test('a read on a quiesced leader starts a new heartbeat round', () => {
+test('a read on a quiesced leader asks one follower and wakes nobody', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.readIndex(1, 7);
   assert.deepEqual(cluster.node(1).reads, [], 'not before a majority has responded');
-  assert.equal(cluster.sentBy(1, 'heartbeat').length, 2);
+  assert.equal(cluster.sentBy(1, 'heartbeat').length, 1);
   cluster.settle();
+  assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 7, index: 1 }]);
 });
 
-test('a read on a quiesced follower wakes it and the leader', () => {
+test('a read on a quiesced follower wakes it only until the leader responds', () => {
   const cluster = quiescedCluster();
   cluster.readIndex(2, 7);
   assert.deepEqual(quiescedNodes(cluster), [1, 3]);
   cluster.settle();
+  assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
   assert.deepEqual(cluster.node(2).reads, [{ requestId: 7, index: 1 }]);
 });
 

@@ -47,6 +47,8 @@ const SHARES: Partial<Record<keyof SimulationStats, number>> = {
   cuts: 0.6,
   snapshots: 0.25,
   quiesced: 0.3,
+  quiescedReads: 0.2,
+  passiveAcknowledgements: 0.5,
   slowSyncs: 0.5,
   globEvents: 0.9,
   indexAnswers: 0.5,

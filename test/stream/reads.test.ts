@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, type LogIndex, logIndex } from '../../src/base/index.js';
+import { Deadlines } from '../../src/raft-group/index.js';
 import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.js';
 import { IndexWaiters, RoleWaiters } from '../../src/raft-group/requests/waiters.js';
 import { batchesOf, eventsOf, packBody } from '../../src/wire/index.js';
@@ -171,7 +172,10 @@ function readIndexFixture(firstRequestId = 0): ReadIndexFixture {
       return true;
     },
   };
-  const reads = new ReadIndexes({ clock, core, inbox }, firstRequestId);
+  const reads = new ReadIndexes(
+    { clock, deadlines: new Deadlines(clock, Number.POSITIVE_INFINITY), core, inbox },
+    firstRequestId,
+  );
   const pass = async (ms: number): Promise<void> => {
     clock.stall(ms);
     clock.runTimers();

@@ -7,7 +7,10 @@ import { IndexWaiters } from './waiters.js';
 
 export interface CommitWaitersOptions {
   /** The Raft group, which must not have been started yet. */
-  readonly group: Pick<RaftGroup<Command, StateMachine>, 'commitIndex' | 'hasLeaderContact' | 'listen'>;
+  readonly group: Pick<
+    RaftGroup<Command, StateMachine>,
+    'commitIndex' | 'expectCommits' | 'hasLeaderContact' | 'listen'
+  >;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly electionTimeoutMs: number;
@@ -36,6 +39,7 @@ export class CommitWaiters {
   /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
   async reached(index: LogIndex, signal: AbortSignal): Promise<void> {
     if (this.leadership === 'gone' && index > this.waiters.index) throw leaderless();
+    this.options.group.expectCommits();
     await this.waiters.reached(index, signal);
   }
 

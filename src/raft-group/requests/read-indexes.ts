@@ -1,7 +1,8 @@
 import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { RaftCore } from '../../raft/index.js';
 import type { Inbox } from '../inbox.js';
-import type { Clock, Timer } from '../ports.js';
+import type { Clock } from '../ports.js';
+import type { Deadline, Deadlines } from '../time/deadlines.js';
 import { stopping } from './waiters.js';
 
 /** The time after which a request is resent, since it or its response may have been lost. */
@@ -9,6 +10,7 @@ const RETRY_MS = 200;
 
 interface ReadIndexParts {
   readonly clock: Clock;
+  readonly deadlines: Deadlines;
   readonly core: Pick<RaftCore, 'readIndex'>;
   readonly inbox: Pick<Inbox, 'post'>;
 }
@@ -31,7 +33,7 @@ export class ReadIndexes {
   private firstRequestId: number;
   private inFlight: Waiter[] = [];
   private next: Waiter[] = [];
-  private timer: Timer | undefined;
+  private readonly deadline: Deadline;
   private stopped = false;
 
   /**
@@ -40,6 +42,7 @@ export class ReadIndexes {
    */
   constructor(parts: ReadIndexParts, firstRequestId: number) {
     this.parts = parts;
+    this.deadline = parts.deadlines.add(() => this.retry());
     this.requestId = firstRequestId;
     this.firstRequestId = firstRequestId;
   }
@@ -62,21 +65,19 @@ export class ReadIndexes {
     if (!isOpen || this.inFlight.length === 0 || index === 0) return;
     const answered = this.inFlight;
     this.inFlight = [];
-    this.timer?.cancel();
+    this.deadline.set(Number.POSITIVE_INFINITY);
     for (const { resolve } of answered) resolve(index);
     this.startNextRequest();
   }
 
   /** Resends the request in flight to the new leader immediately. */
   leaderChanged(): void {
-    if (this.inFlight.length === 0) return;
-    this.timer?.cancel();
-    this.retry();
+    if (this.inFlight.length > 0) this.retry();
   }
 
   stop(): void {
     this.stopped = true;
-    this.timer?.cancel();
+    this.deadline.cancel();
     for (const { reject } of [...this.inFlight, ...this.next]) reject(stopping());
     this.inFlight = [];
     this.next = [];
@@ -93,9 +94,9 @@ export class ReadIndexes {
   private sendRequest(): void {
     const { clock, core, inbox } = this.parts;
     const requestId = ++this.requestId;
-    this.timer = clock.after(RETRY_MS, () => this.retry());
-    // If no leader is known, the timer retries.
     inbox.post(() => core.readIndex(requestId, clock.nowMs()));
+    // This also covers the case that no leader is known.
+    if (this.inFlight.length > 0) this.deadline.set(clock.nowMs() + RETRY_MS);
   }
 
   private retry(): void {

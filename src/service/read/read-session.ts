@@ -37,6 +37,7 @@ export class ReadSession {
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
+    if (isLocal) stream.group.expectCommits();
     const end = isLocal ? this.localEnd : await this.confirmEnd(isWhole && access === undefined);
     const { erasureGeneration } = stream;
     if (this.early === undefined && reader.isDue) await reader.next();

@@ -44,6 +44,10 @@ export class ObservedGroup {
   }
 
   sent(packet: Packet, localMs: number): void {
+    const { message, from } = packet;
+    const { stats } = this.options;
+    if (message.type === 'append-result' && message.passive === true) stats.passiveAcknowledgements++;
+    if (message.type === 'heartbeat' && this.replicaOf(from).group?.isQuiesced === true) stats.quiescedReads++;
     for (const invariant of this.options.invariants) invariant.sent?.(packet, this.replicaOf(packet.from), localMs);
   }
 

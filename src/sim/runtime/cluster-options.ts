@@ -43,6 +43,8 @@ export interface SimulatedClusterOptions {
   readonly quiescence: boolean;
   /** Whether heartbeats are sparse regardless of the number of active Raft groups. */
   readonly sparseHeartbeats?: boolean;
+  /** See `Settings`. With the default, the clients would keep almost every follower from becoming passive. */
+  readonly passiveAfterMs?: number | undefined;
   /** Whether all small appends go through the journal. Two Raft groups would not use it otherwise. */
   readonly usesJournal?: boolean;
   readonly stats: SimulationStats;

@@ -170,6 +170,7 @@ export class SimulatedCluster {
       settings: {
         ...SETTINGS,
         quiescence: this.options.quiescence,
+        passiveAfterMs: this.options.passiveAfterMs,
         ...(this.options.sparseHeartbeats && { sparseAbove: 0 }),
       },
       founding: {

@@ -1,5 +1,5 @@
 import { type GroupId, groupId, invalidArgument, logIndex, present, term, unreachable } from '../../base/index.js';
-import type { Append, EntryInfo, HeartbeatResult, Message } from '../../raft/index.js';
+import type { Append, AppendResult, EntryInfo, Heartbeat, HeartbeatResult, Message } from '../../raft/index.js';
 import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
 import { entryInfoOf, follows, type LogRecord, openRecord, tailAfter } from '../batch/record.js';
 import type * as proto from '../protobuf/proto.js';
@@ -26,14 +26,19 @@ export function nodeHeartbeat(): proto.DeliverRequest {
 
 /** Combines one or more requests into a frame, preserving their order. */
 export function frameOf(requests: readonly proto.DeliverRequest[]): proto.DeliverRequest {
-  const [first, ...more] = requests;
-  return { ...present(first, 'a frame must contain at least one message'), more };
+  const first = present(requests[0], 'a frame must contain at least one message');
+  if (requests.length === 1) return first;
+  return { group: first.group, message: first.message, more: requests.slice(1), replicas: first.replicas };
 }
 
 /** Splits a frame into its requests, omitting node heartbeats. Throws INVALID_ARGUMENT if frames are nested. */
 export function requestsOf(frame: proto.DeliverRequest): proto.DeliverRequest[] {
-  if (frame.more.some(({ more }) => more.length > 0)) throw invalidArgument('more: must not contain nested frames');
-  return [frame, ...frame.more].filter(({ message }) => message?.$case !== 'nodeHeartbeat');
+  const requests = frame.message?.$case === 'nodeHeartbeat' ? [] : [frame];
+  for (const request of frame.more) {
+    if (request.more.length > 0) throw invalidArgument('more: must not contain nested frames');
+    if (request.message?.$case !== 'nodeHeartbeat') requests.push(request);
+  }
+  return requests;
 }
 
 function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
@@ -45,9 +50,9 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
     case 'append':
       return { $case: 'append', value: appendToWire(message, records) };
     case 'append-result':
-      return { $case: 'appendResult', value: message };
+      return { $case: 'appendResult', value: appendResultToWire(message) };
     case 'heartbeat':
-      return { $case: 'heartbeat', value: { sparse: false, ...message } };
+      return { $case: 'heartbeat', value: heartbeatToWire(message) };
     case 'heartbeat-result':
       return { $case: 'heartbeatResult', value: heartbeatResultToWire(message) };
     case 'timeout-now':
@@ -111,16 +116,11 @@ function fromWire(
     case 'voteResponse':
       return received('vote-response', wire.value);
     case 'appendResult':
-      return received('append-result', wire.value);
-    case 'heartbeat': {
-      const { sparse, ...value } = wire.value;
-      return received('heartbeat', sparse ? wire.value : value);
-    }
-    case 'heartbeatResult': {
-      const { diskPressure: sent, ...value } = wire.value;
-      const diskPressure = DISK_PRESSURES[sent];
-      return received('heartbeat-result', diskPressure === undefined ? value : { ...value, diskPressure });
-    }
+      return appendResultFromWire(wire.value);
+    case 'heartbeat':
+      return heartbeatFromWire(wire.value);
+    case 'heartbeatResult':
+      return heartbeatResultFromWire(wire.value);
     case 'timeoutNow':
       return received('timeout-now', wire.value);
     case 'readIndexRequest':
@@ -146,6 +146,41 @@ const DISK_PRESSURES: readonly HeartbeatResult['diskPressure'][] = [undefined, '
 
 function heartbeatResultToWire({ term, round, quiesced, diskPressure }: HeartbeatResult): proto.HeartbeatResult {
   return { term, round, quiesced, diskPressure: DISK_PRESSURES.indexOf(diskPressure) };
+}
+
+function heartbeatResultFromWire(wire: proto.HeartbeatResult): HeartbeatResult {
+  const { round, quiesced } = wire;
+  const result: HeartbeatResult = { type: 'heartbeat-result', term: term(wire.term), round, quiesced };
+  const diskPressure = DISK_PRESSURES[wire.diskPressure];
+  return diskPressure === undefined ? result : { diskPressure, ...result };
+}
+
+function heartbeatToWire({ term, commitIndex, round, quiesce, sparse = false }: Heartbeat): proto.Heartbeat {
+  return { term, commitIndex, round, quiesce, sparse };
+}
+
+function heartbeatFromWire(wire: proto.Heartbeat): Heartbeat {
+  const { round, quiesce, sparse } = wire;
+  const commitIndex = logIndex(wire.commitIndex);
+  const heartbeat: Heartbeat = { type: 'heartbeat', term: term(wire.term), commitIndex, round, quiesce };
+  return sparse ? { sparse, ...heartbeat } : heartbeat;
+}
+
+function appendResultToWire(result: AppendResult): proto.AppendResult {
+  const { term, accepted, index, hintIndex, hintTerm, passive = false } = result;
+  return { term, accepted, index, hintIndex, hintTerm, passive };
+}
+
+function appendResultFromWire(wire: proto.AppendResult): AppendResult {
+  return {
+    type: 'append-result',
+    term: term(wire.term),
+    accepted: wire.accepted,
+    index: logIndex(wire.index),
+    hintIndex: logIndex(wire.hintIndex),
+    hintTerm: term(wire.hintTerm),
+    ...(wire.passive && { passive: true }),
+  };
 }
 
 function appendToWire(append: Append, records: readonly LogRecord[]): proto.Append {
@@ -219,7 +254,9 @@ export function clockMessageFromProto({ message }: proto.DeliverRequest): ClockM
 
 /** Whether a frame contains only clock messages. */
 export function isAllClocks(frame: proto.DeliverRequest): boolean {
-  return [frame, ...frame.more].every(
-    ({ message }) => message?.$case === 'clockRequest' || message?.$case === 'clockAnswer',
-  );
+  return isClock(frame) && frame.more.every(isClock);
+}
+
+function isClock({ message }: proto.DeliverRequest): boolean {
+  return message?.$case === 'clockRequest' || message?.$case === 'clockAnswer';
 }

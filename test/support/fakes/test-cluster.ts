@@ -254,6 +254,8 @@ export class TestCluster {
 
   /** Waits for the delayed commit notice that the leader sends if no append follows a commit. */
   async propagateCommit(): Promise<void> {
+    for (const { streams } of this.nodes.values())
+      for (const id of this.streams) streams.get(id)?.group.expectCommits();
     await this.settle();
     await this.advance(LIMITS.commitNoticeMs);
   }

@@ -147,6 +147,7 @@ export interface AppendResult {
   index: number;
   hintIndex: number;
   hintTerm: number;
+  passive: boolean;
 }
 
 export interface Heartbeat {
@@ -1685,7 +1686,7 @@ export const Append: MessageFns<Append> = {
 };
 
 function createBaseAppendResult(): AppendResult {
-  return { term: 0, accepted: false, index: 0, hintIndex: 0, hintTerm: 0 };
+  return { term: 0, accepted: false, index: 0, hintIndex: 0, hintTerm: 0, passive: false };
 }
 
 export const AppendResult: MessageFns<AppendResult> = {
@@ -1704,6 +1705,9 @@ export const AppendResult: MessageFns<AppendResult> = {
     }
     if (message.hintTerm !== 0) {
       writer.uint32(40).uint64(message.hintTerm);
+    }
+    if (message.passive !== false) {
+      writer.uint32(48).bool(message.passive);
     }
     return writer;
   },
@@ -1759,6 +1763,14 @@ export const AppendResult: MessageFns<AppendResult> = {
             }
 
             message.hintTerm = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.passive = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,61 @@
+import { type ActorId, LIMITS } from '../base/index.js';
+import { lacksCommit } from './heartbeats.js';
+import type { Append } from './messages.js';
+import type { Progress } from './progress.js';
+import { isPresentQuorum } from './quiescence.js';
+import type { LeaderRole, ServerState } from './server-state.js';
+
+/*
+ * A follower is passive if it gets a steady flow of entries that nobody on its node waits for. It reports this with its
+ * acknowledgements. The leader then sends it no commit notices, because the next append or heartbeat carries the commit
+ * index. If the quorum does not need the follower, it also gets its entries in batches. Both only delay messages, so
+ * safety is not affected.
+ */
+
+// Follower
+
+export function isPassive(server: ServerState): boolean {
+  return server.nowMs >= server.activeUntilMs;
+}
+
+export function stayActive(server: ServerState): void {
+  const { passiveAfterMs, electionTimeoutMs } = server.settings;
+  server.activeUntilMs = server.nowMs + (passiveAfterMs ?? electionTimeoutMs);
+}
+
+/** After a pause, another append is unlikely to follow soon. A follower that is catching up must not be delayed. */
+export function observeAppend(server: ServerState, { previousIndex, entries, commitIndex }: Append): void {
+  const followsPause = server.nowMs - server.appendHeardMs > server.settings.electionTimeoutMs / 2;
+  if (followsPause || commitIndex > previousIndex + entries.length) stayActive(server);
+  server.appendHeardMs = server.nowMs;
+}
+
+// Leader
+
+export function needsCommitNotice(server: ServerState, role: LeaderRole, progress: Progress): boolean {
+  return !mayWait(role, progress) && lacksCommit(server, progress);
+}
+
+/**
+ * Whether to hold back a follower's next entries until the batch is due. If a follower of the last quorum stalls, that
+ * batch commits them, and its receiver takes the place in the quorum.
+ */
+export function holdsForBatch(server: ServerState, role: LeaderRole, to: ActorId, progress: Progress): boolean {
+  const { batch, committedBy } = role;
+  if (!mayWait(role, progress) || progress.nextIndex <= batch.releasedIndex || role.transfer !== undefined)
+    return false;
+  if (committedBy.includes(to) || !isPresentQuorum(server, committedBy)) return false;
+  const delayMs = Math.min(LIMITS.followerBatchMs, server.settings.heartbeatIntervalMs / 2);
+  batch.dueMs = Math.min(batch.dueMs, server.nowMs + delayMs);
+  return true;
+}
+
+export function releaseBatch(server: ServerState, { batch }: LeaderRole): void {
+  batch.releasedIndex = server.log.lastIndex;
+  batch.dueMs = Number.POSITIVE_INFINITY;
+}
+
+/** Sparse heartbeats are too rare to carry the commit index, and the messages of so many groups share frames anyway. */
+function mayWait(role: LeaderRole, progress: Progress): boolean {
+  return progress.isPassive && !role.fullRound.isSparse;
+}
