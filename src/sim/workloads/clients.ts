@@ -14,6 +14,8 @@ const READ_BYTES = 2048;
 const NAMES = ['first', 'second', ''];
 /** The namespace suffixes. Each batch uses one of them. */
 const NAMESPACES = 'abcdefgh';
+/** The interval of reads in the first half of a pause, when they may find the Raft group quiesced. */
+const IDLE_READ_MS = 25;
 
 /** Appends and reads through random nodes, and checks the responses. */
 export class Clients {
@@ -48,7 +50,10 @@ export class Clients {
     const { cluster } = this;
     if (cluster.calm) return;
     // Occasionally leave the cluster idle for a while.
-    cluster.after(cluster.random() < 0.005 ? cluster.between(300, 2000) : cluster.between(2, 40), () => this.act());
+    const gapMs = cluster.random() < 0.005 ? cluster.between(300, 2000) : cluster.between(2, 40);
+    cluster.after(gapMs, () => this.act());
+    for (let atMs = IDLE_READ_MS; atMs < gapMs / 2; atMs += IDLE_READ_MS)
+      cluster.after(atMs, () => this.read(cluster.any()));
     const host = cluster.random() < 0.7 ? cluster.anyLeader() : cluster.any();
     if (cluster.random() < 0.25) this.read(host);
     else if (cluster.random() < 0.5) this.produce(host);
