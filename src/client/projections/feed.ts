@@ -1,7 +1,9 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
+import type { ReadAttempt, Responses } from '../connection/read-transports.js';
 import { resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
+import { steadyTail } from '../connection/steady-tail.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { counterOf, positionBefore, type Status } from './projection-info.js';
@@ -35,6 +37,10 @@ class PositionedTail extends EventRead {
     super(context, { tail: true, startAfter: feed.position || undefined, signal, ...feed.status.filter });
     this.position = feed.position ?? '';
     this.feed = feed;
+  }
+
+  override open(attempt: ReadAttempt): Responses<proto.ReadResponse> {
+    return steadyTail(attempt, () => this.request(), this.feed.status.endCounter - counterOf(this.position));
   }
 
   override request(): proto.ReadRequest {

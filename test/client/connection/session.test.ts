@@ -5,6 +5,7 @@ import { EventEmitter } from 'node:events';
 import type { ClientHttp2Stream } from 'node:http2';
 import { type TestContext, test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
+import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
 import { Deadlines } from '../../../src/client/connection/session/deadlines.js';
 import { Liveness, type LivenessOptions } from '../../../src/client/connection/session/liveness.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
@@ -18,10 +19,11 @@ import { until } from '../../support/until.js';
 const SMALL = { namespace: '/a', data: 'small' };
 const LARGE = { namespace: '/a', data: randomBytes(2 * LIMITS.clientBatchBytes) };
 
-test('steady work opens no gRPC call', (context) =>
+test('steady work opens no gRPC call, and a projection joins the session after it has caught up', (context) =>
   withTestCluster({}, async (cluster) => {
     const { client } = cluster;
     await client.append(Array.from({ length: 5000 }, () => SMALL));
+    const sessions = context.mock.method(ConnectionPool.prototype, 'session');
     const handled = { projection: 0, group: 0 };
     const projection = client.projection('p', { glob: '/**' });
     const stop = new AbortController();
@@ -39,6 +41,8 @@ test('steady work opens no gRPC call', (context) =>
     };
     await round(1);
     await round(2);
+    const scans = sessions.mock.calls.find(({ arguments: [, kind] }) => kind === 'scans')?.result;
+    assert.equal(scans?.isReading, false);
     const accepted = context.mock.method(LocalServer.prototype, 'accept');
     for (let n = 3; n < 8; n++) await round(n);
     stop.abort();
