@@ -5,8 +5,8 @@ type Group = Pick<StreamGroup, 'role'>;
 
 /**
  * Limits how many streams this node reconfigures at a time. When a member is replaced, every stream needs a change.
- * Their records would share one disk write, which has to open the database of each idle stream, and all other Raft
- * groups would wait for it, including those that the new member must join first.
+ * Each has to reopen its database, and would compete for open files with the Raft groups that the new member must
+ * join first.
  */
 export class ChangeLimiter {
   private readonly changing = new Set<Group>();

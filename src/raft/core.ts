@@ -140,7 +140,7 @@ export class RaftCore {
   /** Returns a follower's progress, or undefined if this server is not its leader. */
   progressOf(
     actor: ActorId,
-  ): Readonly<Pick<Progress, 'matchIndex' | 'confirmedRound' | 'diskPressure' | 'lastHeardMs'>> | undefined {
+  ): Readonly<Pick<Progress, 'state' | 'matchIndex' | 'confirmedRound' | 'diskPressure' | 'lastHeardMs'>> | undefined {
     return this.leading?.progress.get(actor);
   }
 

@@ -334,3 +334,22 @@ test('stopping a node settles all pending calls and rejects new ones', async () 
   assert.equal(cluster.node(1).fatal.length, 0);
   assert.equal(cluster.node(1).clock.timers, 0);
 });
+
+test('the leader does not read its disk to probe a linked node that never responds', async () => {
+  const cluster = new TestCluster({ cacheBytes: 2000 });
+  await cluster.elect(1);
+  cluster.crash(3);
+  for (let position = 0; position < 40; position++) {
+    trackPromise(cluster.stream(1).submit(batch(3, 100)));
+    await cluster.settle();
+  }
+  await cluster.advance(2000);
+  const { readRequests } = cluster.node(1).storage;
+  cluster.loses = ({ to }) => to === 3;
+  cluster.start(3);
+  await cluster.advance(2000, 1, 2);
+  assert.equal(cluster.node(1).storage.readRequests, readRequests);
+  cluster.loses = () => false;
+  await cluster.advance(2000);
+  assert.deepEqual(await cluster.eventsOf(3), await cluster.eventsOf(1));
+});

@@ -102,8 +102,10 @@ export class Replicator {
       const { previousIndex, lastIndex } = plan;
       const records =
         previousIndex === lastIndex ? [] : log.hot(logIndex(previousIndex + 1), lastIndex, LIMITS.appendMessageBytes);
-      if (records === undefined) void this.sendFromDisk(plan);
-      else if (!this.sendAppend(plan, records)) return;
+      // A probe never reads the disk. If a node was replaced, every Raft group probes its old replica in vain, at each
+      // heartbeat, until that replica is removed.
+      if (records === undefined && core.progressOf(peer)?.state !== 'probe') void this.sendFromDisk(plan);
+      else if (!this.sendAppend(plan, records ?? [])) return;
     }
   }
 

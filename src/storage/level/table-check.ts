@@ -97,6 +97,7 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
   try {
     handle = await open(table.path, 'r');
     const file = new TableFile(handle, table.bytes);
+    await file.preloadIfSmall();
     const damaged = await corruptBlocks(file, await dataBlocks(file, table));
     return damaged.map((block) => hole(block.from, block.to, `the block at ${block.offset} is corrupt`));
   } catch (error) {
@@ -112,14 +113,22 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
 
 export class CorruptTableError extends Error {}
 
+/** A table of up to this size is verified with one read instead of five. An idle stream has several such tables. */
+const PRELOADED_BYTES = 64 * 1024;
+
 /** A table file with its expected size. */
 export class TableFile {
   readonly bytes: number;
   private readonly handle: FileHandle;
+  private preloaded: Buffer | undefined;
 
   constructor(handle: FileHandle, bytes: number) {
     this.handle = handle;
     this.bytes = bytes;
+  }
+
+  async preloadIfSmall(): Promise<void> {
+    if (this.bytes <= PRELOADED_BYTES) this.preloaded = await this.read(0, this.bytes);
   }
 
   /**
@@ -129,6 +138,7 @@ export class TableFile {
   async read(offset: number, bytes: number): Promise<Buffer | undefined> {
     if (offset < 0 || offset + bytes > this.bytes) return undefined;
     const content = Buffer.allocUnsafeSlow(bytes);
+    if (this.preloaded?.copy(content, 0, offset, offset + bytes) === bytes) return content;
     try {
       for (let done = 0; done < bytes; ) {
         const { bytesRead } = await this.handle.read(content, done, bytes - done, offset + done);
