@@ -28,10 +28,7 @@ export const PROJECTION_LIMITS = {
    * another node.
    */
   projectionWaitMs: 250,
-  /**
-   * A deferred checkpoint joins the first append after the minimum, and is written alone after the maximum. That must
-   * leave time for a commit within `clientOverdueMs`.
-   */
+  /** A deferred checkpoint joins the first append after the minimum, and is written alone after the maximum. */
   checkpointDelayMsMin: 300,
   checkpointDelayMsMax: 400,
   /** How long after a deferred commit the leader expects the next one, if the instance has got further meanwhile. */

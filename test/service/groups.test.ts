@@ -311,3 +311,31 @@ test('a consumer on a follower gets NOT_LEADER when that replica is removed', as
   await cluster.advance(100);
   assert.equal(fate.code, 'NOT_LEADER');
 });
+
+test('a stopping node confirms a deferred acknowledgement before it ends the session', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const node = await Node.begin();
+  await node.append('/orders/1');
+  await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
+  const seen: string[] = [];
+  let acknowledged: number[] = [];
+  let send: (request: MemberRequest) => unknown = () => undefined;
+  const member: MemberStream = {
+    address: '',
+    answer: (answer) => {
+      if (answer.kind === 'deliveries') acknowledged = answer.deliveries.map(({ id }) => id);
+      return void seen.push(answer.kind);
+    },
+    receive: async (onRequest) => {
+      send = onRequest;
+      await onRequest({ join: { stream: '', group: NAMED.name }, credit: 1 });
+      await new Promise(() => undefined);
+    },
+  };
+  await node.does(async (groups) => void groups.consume(ANYBODY, member).catch(({ code }) => seen.push(code)));
+  const settlement = { requestId: '1', acknowledged, refused: [], extended: [], batch: undefined, isDeferrable: true };
+  send({ settlement, credit: 0 });
+  void node.admission.drain(new FlotillaError('SHUTTING_DOWN', 'stopping'));
+  await node.cluster.advance(2 * LIMITS.acknowledgementDelayMsMax);
+  assert.deepEqual(seen, ['joined', 'deliveries', 'settled', 'SHUTTING_DOWN']);
+});

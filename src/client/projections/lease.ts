@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
+import { callNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
 import { getStatus, PROJECTION, type Status, statusOf } from './projection-info.js';
@@ -155,6 +155,17 @@ export class Lease {
     }
   }
 
+  /** Times out and fails over as quickly as a read, before the lease expires. A deferral does not count. */
+  private send(request: proto.UpdateProjectionRequest): Promise<proto.UpdateProjectionResponse> {
+    const { context } = this;
+    const { signal } = this.closed;
+    const delayMs = request.commit?.deferrable ? LIMITS.checkpointDelayMsMax : 0;
+    return withRetry(context, { isRead: true, signal }, (retry) => {
+      const limits = { timeoutMs: retry.attemptTimeoutMs() + delayMs, signal };
+      return callNode(context, retry.address, PROJECTION, 'updateProjection', request, limits);
+    });
+  }
+
   /** Never rejects: a failure aborts {@link signal}. */
   private async update({
     commit,
@@ -174,9 +185,7 @@ export class Lease {
     const reports = { failure: details && failure, batch: details && running };
     const request = { stream: context.stream, name, instance, epoch, commit, release, ...reports };
     try {
-      // Time out and fail over as quickly as a read, before the lease expires.
-      const callOptions = { isRead: true, skipsVersionCheck: true, signal: this.closed.signal };
-      const status = statusOf(await callWithRetry(context, PROJECTION, 'updateProjection', request, callOptions));
+      const status = statusOf(await this.send(request));
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
       if (status.epoch !== epoch || status.instance !== instance || isRefused)
         throw new Superseded(`this instance of projection "${name}" is no longer active`);

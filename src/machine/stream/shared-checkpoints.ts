@@ -34,7 +34,8 @@ export function withSharedCheckpoint(
 /** In an encoded state, `checkpoint` is the one that earlier releases know, and `shared` is the current one. */
 type EncodedProjection = Omit<Projection, 'recorded'> & { readonly shared?: string };
 
-export function encodedProjection({ recorded, ...projection }: Projection): EncodedProjection {
+export function encodedProjection(current: Projection): EncodedProjection {
+  const { recorded, ...projection } = current;
   return recorded === undefined ? projection : { ...projection, checkpoint: recorded, shared: projection.checkpoint };
 }
 

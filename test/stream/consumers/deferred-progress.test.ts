@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../../src/base/index.js';
 import { formatEventId } from '../../../src/event/index.js';
-import { type GroupSettings, type Projection, StreamMachine } from '../../../src/machine/stream/index.js';
+import {
+  type GroupSettings,
+  type Projection,
+  StreamMachine,
+  withSharedCheckpoint,
+} from '../../../src/machine/stream/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 
 const idOf = (number: number): string => formatEventId({ counter: counter(number), actor: actorId(1) });
@@ -156,4 +161,11 @@ test('earlier releases find the last recorded checkpoint in the state, and it fo
   await share(4);
   await group.run(stream.checkpoints.record(current(), true));
   assert.deepEqual(views(), [idOf(4), idOf(4)]);
+});
+
+test('a shared checkpoint applies after a salvage drops its predecessor, but not after its successor', async () => {
+  const start = (await addProjection(await TestGroup.create(), 'p'))();
+  const step = (to: number) => ({ name: 'p', epoch: start.epoch, expected: idOf(to - 1), checkpoint: idOf(to) });
+  const [after] = [step(3), step(2)].reduce(withSharedCheckpoint, [start]);
+  assert.deepEqual([after?.checkpoint, after?.recorded], [idOf(3), '']);
 });
