@@ -79,6 +79,11 @@ export class ClientSession implements Carrier {
       prepare: () => this.admit(),
     });
     void this.run();
+    // The calls have their own timeouts, and `run` reports a failure to connect.
+    this.connection.waitForReady(Number.POSITIVE_INFINITY).then(
+      () => this.state === 'connecting' && this.enter('handshaking'),
+      () => undefined,
+    );
   }
 
   get acceptsCalls(): boolean {
@@ -161,14 +166,19 @@ export class ClientSession implements Carrier {
     }
   }
 
-  private accepted(stream: ClientHttp2Stream | undefined, clusterId: string | undefined): void {
-    if (this.state === 'closed') return;
-    this.state = 'open';
-    // A node that is starting sends its cluster id only on a new session.
-    if (clusterId === undefined) this.isRetired = true;
+  /** Restarts the timeouts, because each step of opening takes round trips of its own. */
+  private enter(state: 'handshaking' | 'open'): void {
+    this.state = state;
     this.deadlines.clear();
     this.started = [...this.calls.values()];
     this.outbox.schedule();
+  }
+
+  private accepted(stream: ClientHttp2Stream | undefined, clusterId: string | undefined): void {
+    if (this.state === 'closed') return;
+    this.enter('open');
+    // A node that is starting sends its cluster id only on a new session.
+    if (clusterId === undefined) this.isRetired = true;
     if (stream === undefined) return;
     this.socket = stream.session?.once('goaway', () => this.retire());
     const silence = (): FlotillaError => new FlotillaError('OUTCOME_UNKNOWN', `${this.address} is not responding`);
@@ -190,7 +200,8 @@ export class ClientSession implements Carrier {
     if (started.length > 0) this.started = [];
     for (const call of started) {
       if (call.state !== 'unsent') continue;
-      if (this.state !== 'open') this.deadlines.set(call, call.terms.connectTimeoutMs);
+      if (this.state === 'connecting') this.deadlines.set(call, call.terms.connectTimeoutMs);
+      else if (this.state === 'handshaking') this.deadlines.set(call, call.terms.timeoutMs);
       else if (call.stream === undefined || this.backlog.tryAdmit(call.stream)) this.sendStart(call);
       else if (!this.backlog.push(call.stream, call))
         call.cancel(
@@ -262,17 +273,13 @@ export class ClientSession implements Carrier {
 
   private timeOut(call: SessionCall): void {
     const { method, connectTimeoutMs, timeoutMs } = call.terms;
-    if (this.state === 'connecting' && this.connection.isReady) {
-      // On a slow network, the round trip that opens the session gets its own time.
-      this.state = 'handshaking';
-      for (const each of this.calls.values()) this.deadlines.set(each, each.terms.connectTimeoutMs);
-    } else if (call.state === 'unsent' || method.definition.requestStream) {
+    if (this.state === 'connecting' || method.definition.requestStream) {
       this.isRetired = true;
       call.cancel(connectTimeoutError(this.address, connectTimeoutMs));
     } else {
       const failure = responseTimeoutError(this.address, timeoutMs);
       // Retries would keep adding frames to a connection that takes none.
-      if (call.queue.bytes > 0) this.isRetired = true;
+      if (call.state === 'unsent' || call.queue.bytes > 0) this.isRetired = true;
       call.cancel(failure);
       // The queued reads of the event stream move to another node together, instead of timing out in waves.
       if (call.stream !== undefined) for (const waiting of this.backlog.drain(call.stream)) waiting.cancel(failure);

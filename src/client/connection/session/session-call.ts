@@ -13,7 +13,7 @@ import { onAbort, STOPPED } from '../signals.js';
 
 export interface CallTerms {
   readonly method: CarriedMethod;
-  /** How long the session may take to open. */
+  /** How long the session may take to connect. */
   readonly connectTimeoutMs: number;
   /** How long the node may take to start responding, once the call is sent. */
   readonly timeoutMs: number;
