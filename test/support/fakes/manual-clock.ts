@@ -61,6 +61,12 @@ export class ManualClock implements Clock {
     }
   }
 
+  /** Advances to the earliest timer, if there is one, and runs those that are then due. */
+  runNext(): void {
+    if (this.timers > 0) this.now = Math.max(this.now, Math.min(...this.planned.map(({ atMs }) => atMs)));
+    this.runTimers();
+  }
+
   private nextDue(): Planned | undefined {
     return this.planned.filter(({ atMs }) => atMs <= this.now).sort((a, b) => a.atMs - b.atMs)[0];
   }
