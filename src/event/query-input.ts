@@ -64,8 +64,8 @@ export function checkInclusions(
 /** Copies an array of strings, so that the caller cannot change it later. */
 export function textsFrom(value: unknown, field: string): string[] {
   if (!Array.isArray(value)) throw invalidArgument(`${field}: must be an array of strings`);
-  return Array.from(value, (text: unknown, at) => {
-    if (typeof text !== 'string') throw invalidArgument(`${field}[${at}]: must be a string`);
-    return text;
-  });
+  const texts = [...value];
+  const at = texts.findIndex((text) => typeof text !== 'string');
+  if (at >= 0) throw invalidArgument(`${field}[${at}]: must be a string`);
+  return texts;
 }

@@ -242,7 +242,10 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
 /** Throws DATA_LOSS if the rows are malformed. */
 export function eventsOfRows(bytes: Uint8Array): Event[] {
   const reader = new RowReader(bytes);
-  return reader.rows.map((row, position) => new Event(reader, position, row.counter, row.actor, row.timestampMs));
+  // `map` returns another kind of array once it is optimized, which would deoptimize all code that uses the result.
+  const events: Event[] = [];
+  for (const row of reader.rows) events.push(new Event(reader, events.length, row.counter, row.actor, row.timestampMs));
+  return events;
 }
 
 /** Decodes packs, in which a node has combined events from several batches. */

@@ -33,10 +33,13 @@ export type NamedTagValues<Name extends string> = { readonly [Key in Name]?: Tag
 /** Skips the names whose value is undefined. */
 export function tagsOf(values: TagValues, field: string): string[] {
   checkOptions(values, {}, field);
-  return Object.entries(values).flatMap(([name, value]) => {
-    const list: readonly unknown[] = value === undefined ? [] : Array.isArray(value) ? value : [value];
-    return list.map((each) => checkedTagOf(name, each, `${field}.${name}`));
-  });
+  const tags: string[] = [];
+  for (const name of Object.keys(values)) {
+    const value = values[name];
+    if (Array.isArray(value)) value.forEach((each) => void tags.push(checkedTagOf(name, each, `${field}.${name}`)));
+    else if (value !== undefined) tags.push(checkedTagOf(name, value, `${field}.${name}`));
+  }
+  return tags;
 }
 
 /** Throws an error that names `field` if the value does not give a valid tag. */

@@ -22,7 +22,7 @@ import {
   type TextColumn,
 } from './batch-body.js';
 import { binaryHeader, malformed } from './body-cursor.js';
-import { BodyWriter } from './body-writer.js';
+import { type BodyValue, BodyWriter } from './body-writer.js';
 import { checkingBlocks } from './compressed-body.js';
 import { DataBlocks } from './data-blocks.js';
 import { checkingTags, encodeTags } from './tags-column.js';
@@ -39,6 +39,7 @@ export function packBody(events: readonly NewEvent[]): PackedBody {
 export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const count = events.length;
   assert(count >= 1 && count <= LIMITS.eventsPerBatch, `invalid batch size: ${count} events`);
+  const namespaces = new DistinctTexts(count);
   const lengths = new Uint32Array(count);
   let dataBytes = 0;
   let hasParents = false;
@@ -49,6 +50,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   let isScheduled = false;
   let position = 0;
   for (const event of events) {
+    namespaces.add(event.namespace);
     const { length } = event.data;
     lengths[position++] = length;
     dataBytes += length;
@@ -64,13 +66,14 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   writer.byte(bodyHeaderOf(isTagged, isScheduled));
   writer.write(BODY_VERSION);
   writer.write(count);
-  for (const column of textsColumn(events.map(({ namespace }) => namespace))) writer.write(column);
+  writer.write(namespaces.distinct);
+  writer.write(namespaces.index());
   writer.write(lengthsColumn(lengths));
   writer.binaryHeader(dataBytes);
   const dataAt = writer.length;
   writer.write(hasParents ? parentsColumn(events) : null);
-  writer.write(hasTypes ? textsColumn(events.map(({ type }) => type ?? '')) : null);
-  writer.write(hasContentTypes ? textsColumn(events.map(({ contentType }) => contentType ?? '')) : null);
+  writer.write(hasTypes ? textsColumn(events, (event) => event.type) : null);
+  writer.write(hasContentTypes ? textsColumn(events, (event) => event.contentType) : null);
   writer.write(hasMetadata ? metadataColumn(events) : null);
   if (isTagged) for (const column of encodeTags(events)) writer.write(column);
   if (isScheduled) writer.write(schedulesColumn(events));
@@ -97,36 +100,44 @@ export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBo
 /** Builds a dictionary-encoded column: distinct strings in order of first appearance, and an index per event. */
 class DistinctTexts {
   readonly distinct: string[] = [];
-  private readonly positions: Uint16Array;
-  private readonly known = new Map<string, number>();
+  private readonly count: number;
+  /** Created for the second distinct string, which most columns never get. */
+  private dictionary: { readonly known: Map<string, number>; readonly positions: Uint16Array } | undefined;
   private added = 0;
   private last: string | undefined;
   private lastPosition = 0;
 
   constructor(count: number) {
-    this.positions = new Uint16Array(count);
+    this.count = count;
   }
 
   add(text: string): void {
     if (text !== this.last) {
-      let position = this.known.get(text);
-      if (position === undefined) {
-        position = this.distinct.push(text) - 1;
-        this.known.set(text, position);
-      }
+      this.lastPosition = this.positionOf(text);
       this.last = text;
-      this.lastPosition = position;
     }
-    this.positions[this.added++] = this.lastPosition;
+    if (this.dictionary !== undefined) this.dictionary.positions[this.added] = this.lastPosition;
+    this.added++;
   }
 
   index(): Uint8Array | null {
-    if (this.distinct.length === 1) return null;
-    if (this.distinct.length <= 2 ** 8) return new Uint8Array(this.positions);
-    const column = Buffer.allocUnsafe(this.positions.length * 2);
+    if (this.dictionary === undefined) return null;
+    const { positions } = this.dictionary;
+    if (this.distinct.length <= 2 ** 8) return new Uint8Array(positions);
+    const column = Buffer.allocUnsafe(positions.length * 2);
     const view = viewOf(column);
-    for (let at = 0; at < this.added; at++) view.setUint16(at * 2, this.positions[at] ?? 0, true);
+    for (let at = 0; at < this.added; at++) view.setUint16(at * 2, positions[at] ?? 0, true);
     return column;
+  }
+
+  private positionOf(text: string): number {
+    if (this.last !== undefined) {
+      this.dictionary ??= { known: new Map([[this.last, 0]]), positions: new Uint16Array(this.count) };
+      const position = this.dictionary.known.get(text);
+      if (position !== undefined) return position;
+      this.dictionary.known.set(text, this.distinct.length);
+    }
+    return this.distinct.push(text) - 1;
   }
 }
 
@@ -159,11 +170,10 @@ function schedulesColumn(events: readonly NewEvent[]): Uint8Array {
   return values;
 }
 
-function textsColumn(texts: readonly string[]): [distinct: readonly string[], index: Uint8Array | null] {
-  if (texts.length === 1) return [texts, null];
-  const column = new DistinctTexts(texts.length);
-  for (const text of texts) column.add(text);
-  return [column.distinct, column.index()];
+function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): BodyValue {
+  const texts = new DistinctTexts(events.length);
+  for (const event of events) texts.add(textOf(event) ?? '');
+  return [texts.distinct, texts.index()];
 }
 
 function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] {

@@ -26,20 +26,24 @@ function widthOf(distinct: number): number {
 
 export function encodeTags(events: readonly NewEvent[]): [distinct: string[], lists: Uint8Array] {
   const known = new Map<string, number>();
-  const lists = events.map(({ tags = NO_TAGS }) => canonicalTags(tags));
+  const distinct: string[] = [];
+  const counts: number[] = [];
   const index: number[] = [];
-  for (const tags of lists) {
+  for (const event of events) {
+    const tags = canonicalTags(event.tags ?? NO_TAGS);
+    counts.push(tags.length);
     for (const tag of tags) {
-      const position = known.get(tag) ?? known.size;
+      const position = known.get(tag) ?? distinct.push(tag) - 1;
       if (position === known.size) known.set(tag, position);
       index.push(position);
     }
   }
   const width = widthOf(known.size);
   const column = Buffer.allocUnsafe(events.length + index.length * width);
-  for (const [at, { length }] of lists.entries()) column[at] = length;
-  for (const [at, position] of index.entries()) column.writeUIntLE(position, events.length + at * width, width);
-  return [[...known.keys()], column];
+  column.set(counts);
+  if (width === 1) column.set(index, events.length);
+  else for (const [at, position] of index.entries()) column.writeUIntLE(position, events.length + at * width, width);
+  return [distinct, column];
 }
 
 export function* readTags(cursor: BodyCursor, count: number): Work<TagsColumn> {

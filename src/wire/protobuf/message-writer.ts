@@ -2,6 +2,7 @@ import { BinaryWriter } from '@bufbuild/protobuf/wire';
 
 /** Shorter byte fields are cheaper to copy than to track. */
 const DEFERRED_BYTES = 2048;
+const UINT32_BYTES_MAX = 5;
 
 export type Allocate = (bytes: number) => Uint8Array<ArrayBuffer>;
 
@@ -33,6 +34,19 @@ export class MessageWriter extends BinaryWriter {
 
   private get state(): WriterState {
     return this as unknown as WriterState;
+  }
+
+  /** Every tag and length is written here. The library's checks would be compiled into every caller. */
+  override uint32(value: number): this {
+    const { state } = this;
+    const { buffer } = state;
+    let { pos } = state;
+    if (value >>> 0 !== value || pos + UINT32_BYTES_MAX > buffer.length) return super.uint32(value);
+    let rest = value;
+    for (; rest >= 0x80; rest >>>= 7) buffer[pos++] = rest | 0x80;
+    buffer[pos] = rest;
+    state.pos = pos + 1;
+    return this;
   }
 
   /** Most 64-bit fields hold safe integers, which need no conversion to BigInt. */
