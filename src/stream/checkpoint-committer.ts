@@ -112,6 +112,8 @@ export class CheckpointCommitter {
     const { name, epoch, checkpoint: expected } = projection;
     // The caller needs a write of its own anyway, and may take a backup next.
     if (this.commitsOf(projection).waiters > 0) return await this.commit(projection, checkpoint);
+    // An `events` record counts toward `maxBytes`, so checkpoints in it would push events out of the stream.
+    if (group.state.machine.settings?.maxBytes !== undefined) return await this.commit(projection, checkpoint);
     try {
       const { index } = await append(checkpointProgress(group.term, { name, epoch, expected, checkpoint }));
       await group.state.reachedByProposal(index);

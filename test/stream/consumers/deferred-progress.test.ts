@@ -6,6 +6,7 @@ import {
   type GroupSettings,
   type Projection,
   StreamMachine,
+  settingsCommand,
   withSharedCheckpoint,
 } from '../../../src/machine/stream/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
@@ -168,4 +169,18 @@ test('a shared checkpoint applies after a salvage drops its predecessor, but not
   const step = (to: number) => ({ name: 'p', epoch: start.epoch, expected: idOf(to - 1), checkpoint: idOf(to) });
   const [after] = [step(3), step(2)].reduce(withSharedCheckpoint, [start]);
   assert.deepEqual([after?.checkpoint, after?.recorded], [idOf(3), '']);
+});
+
+test('deferred checkpoints push no events out of a stream with maxBytes', async () => {
+  const group = await TestGroup.create();
+  const current = await addProjection(group, 'p');
+  const { stream, cluster } = group;
+  await group.run(stream.group.execute(settingsCommand(stream.group.self, { changes: { maxBytes: 1024 } })));
+  await group.append(jobs(10));
+  for (let number = 1; number <= 10; number++) {
+    const committed = stream.checkpoints.defer(current(), idOf(number));
+    await cluster.advance(LIMITS.checkpointDelayMsMax + LIMITS.retentionCheckMs);
+    await committed;
+  }
+  assert.deepEqual([stream.first.firstCounter, current().checkpoint], [1, idOf(10)]);
 });
