@@ -108,7 +108,7 @@ export class Epoch<Out, Transaction> {
 
   /** From cluster version 6, the node ends the read with the epoch, so that batches need no confirmation. */
   private get isFenced(): boolean {
-    return this.lease.status.defersCommits && (this.mayGrow || this.run.options.checkpoint !== undefined);
+    return this.lease.status.defersCommits;
   }
 
   private async follow(): Promise<void> {
@@ -172,6 +172,8 @@ export class Epoch<Out, Transaction> {
       if (batch !== undefined) await this.handle(batch);
       else if (this.isVerifyDue && !feed.isClosed) await checkpoints.verify();
       this.isVerifyDue = false;
+      // A full feed has stopped reading, so only a commit reveals that the epoch has ended.
+      if (feed.isFull && lease.uncommittedEvents > 0) await lease.flush();
     }
     if (!this.mayGrow && !this.calls.signal.aborted) await this.commitSkippedEnd();
   }

@@ -94,6 +94,10 @@ export class ProjectionFeed {
     return this.stop.signal.aborted;
   }
 
+  get isFull(): boolean {
+    return this.events.length >= this.batchSize || this.bytes >= LIMITS.projectionBatchBytes;
+  }
+
   /** Resolves with the position at which reading began, or with undefined if the feed is closed first. */
   async started(): Promise<string | undefined> {
     while (this.tail.start === undefined && !this.isClosed) await this.change();
@@ -102,7 +106,7 @@ export class ProjectionFeed {
 
   /**
    * Takes up to `limit` events. Resolves with undefined if the feed is closed or interrupted. A failure is thrown after
-   * the events that preceded it.
+   * the events that preceded it, unless it reports the end of the epoch.
    */
   async next(limit: number): Promise<Batch | undefined> {
     if (this.position === undefined && !this.isClosed) await this.change();
@@ -135,10 +139,6 @@ export class ProjectionFeed {
     return { events, position: cut?.id ?? end };
   }
 
-  private get isFull(): boolean {
-    return this.events.length >= this.batchSize || this.bytes >= LIMITS.projectionBatchBytes;
-  }
-
   private async read(context: ClientContext): Promise<void> {
     const { tail } = this;
     try {
@@ -156,6 +156,8 @@ export class ProjectionFeed {
       }
     } catch (error) {
       this.failure = { error };
+      // The change that ended the epoch may have skipped the buffered events.
+      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED') this.position = undefined;
       this.wakeTaker?.();
     }
   }

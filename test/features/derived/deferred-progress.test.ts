@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
 import type { Event, ProjectionRunOptions } from '../../../src/client/index.js';
 import { Lease } from '../../../src/client/projections/lease.js';
 import { CheckpointCommitter } from '../../../src/stream/checkpoint-committer.js';
@@ -114,3 +115,29 @@ test(
     assert.deepEqual(database.tables.counters, [1, 2]);
   }),
 );
+
+for (const isFull of [false, true])
+  test(
+    `an event that is skipped during an earlier batch is not handled${isFull ? ', also from a full buffer' : ''}`,
+    withStream(async ({ client }) => {
+      const projection = client.projection('p');
+      const gate = new EventEmitter();
+      const handled = new Set<number>();
+      const handler = async (events: Event[]): Promise<void> => {
+        const isFirst = handled.size === 0;
+        for (const { counter } of events) handled.add(counter);
+        if (isFirst) await once(gate, 'open');
+      };
+      start(projection, handler, { leaseMs: 60_000 });
+      await fill(client, '/a', 1);
+      await until('the first batch is running', () => handled.size > 0);
+      const skipped = await fill(client, '/a', 1);
+      const large = { namespace: '/a', data: Buffer.alloc(LIMITS.projectionBatchBytes / 16) };
+      for (let count = 0; isFull && count < 16; count++) await client.produce(large);
+      await projection.skip(skipped);
+      const id = await fill(client, '/a', 1);
+      gate.emit('open');
+      await projection.waitFor(id);
+      assert.deepEqual([...handled].slice(0, 2), [1, 3]);
+    }),
+  );
