@@ -104,7 +104,8 @@ export class Stream {
   readonly projections: Projections;
   /** @internal */
   readonly checkpoints: CheckpointCommitter;
-  private readonly deferred: DeferredProgress;
+  /** @internal */
+  readonly deferred: DeferredProgress;
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   /** @internal */

@@ -17,6 +17,8 @@ const HANDLER_WAIT_MS = 500;
  */
 const EXACT_STEPS = 200;
 const COMMIT_ROUNDS = 6;
+/** A projection sends its newest checkpoint only after the response to its deferred one. */
+const PROGRESS_ROUNDS = 2;
 const RECONNECT_ROUNDS = 6;
 const STABLE_WAIT_MS = 20_000;
 
@@ -85,14 +87,22 @@ export class Timeline {
     await this.settle();
   }
 
-  /** Resolves when the work in progress is done. That includes commit notices, which leaders send after a delay. */
+  /** Resolves when the work in progress is done. That includes progress and commit notices, which leaders delay. */
   async idle(): Promise<void> {
     await this.quiet(BUSY_ITERATIONS);
+    for (let round = 0; round < PROGRESS_ROUNDS && !this.isBusy && this.flushProgress(); round++)
+      await this.quiet(BUSY_ITERATIONS);
     for (let round = 0; round < COMMIT_ROUNDS && !this.isBusy && this.awaitsCommit; round++) {
       for (const { streams } of this.network.hosts) for (const { group } of streams) group.expectCommits();
       this.raftClock.skip(LIMITS.commitNoticeMs);
       await this.quiet(BUSY_ITERATIONS);
     }
+  }
+
+  /** Starts to write all deferred acknowledgements and checkpoints. Returns whether there were any. */
+  private flushProgress(): boolean {
+    const replicas = this.network.hosts.flatMap(({ streams }) => streams);
+    return replicas.flatMap(({ deferred }) => deferred.flush() ?? []).length > 0;
   }
 
   private async quiet(iterationsMax: number): Promise<void> {

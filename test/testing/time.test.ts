@@ -6,6 +6,7 @@ import type { ConsumerGroup, Delivery } from '../../src/client/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { Receiver } from '../support/clients/receiver.js';
 import { textsOf, withTestCluster } from '../support/in-memory.js';
+import { until } from '../support/until.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -181,4 +182,18 @@ test('the mock timers of node:test cause an error instead of a hang', async (con
     context.mock.timers.reset();
   }
   await cluster.client.produce({ namespace: '/a' });
+});
+
+test('work that finished before advanceTime() resolved is not repeated after a restart', async () => {
+  await using cluster = await createTestCluster();
+  const { client } = cluster;
+  const seen: string[] = [];
+  work(client.group('mailer'), ({ event }) => seen.push(event.text()));
+  await client.produce({ namespace: '/a', data: 'before' });
+  await cluster.advanceTime(0);
+  assert.deepEqual([...seen], ['before']);
+  await cluster.restart(1);
+  await client.produce({ namespace: '/a', data: 'after' });
+  await until('the next event is handled', () => seen.includes('after'));
+  assert.deepEqual(seen, ['before', 'after']);
 });
