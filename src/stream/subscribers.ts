@@ -23,16 +23,21 @@ export class Subscribers {
     signal: AbortSignal,
     read: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const deleted = new AbortController();
-    const subscriber = { channel, end: () => deleted.abort() };
+    const ended = new AbortController();
+    const subscriber = { channel, end: () => ended.abort() };
+    // `AbortSignal.any` would leak memory for each read, because a session reuses `signal`.
+    const onAbort = (): void => ended.abort(signal.reason);
+    signal.addEventListener('abort', onAbort);
+    if (signal.aborted) onAbort();
     this.subscribers.add(subscriber);
     try {
       if (!this.exists(channel)) subscriber.end();
-      return await read(AbortSignal.any([signal, deleted.signal]));
+      return await read(ended.signal);
     } catch (error) {
-      if (deleted.signal.aborted && !signal.aborted) throw unknownChannel(channel.name);
+      if (ended.signal.aborted && !signal.aborted) throw unknownChannel(channel.name);
       throw error;
     } finally {
+      signal.removeEventListener('abort', onAbort);
       this.subscribers.delete(subscriber);
     }
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { type ChannelChange, channelCommand } from '../../src/machine/stream/index.js';
+import { Subscribers } from '../../src/stream/subscribers.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -73,4 +74,13 @@ test('a read cancelled before its channel is deleted fails with CANCELLED', asyn
   leaving.abort();
   await change(cluster, DELETE);
   assert.equal(fate.code, 'CANCELLED');
+});
+
+test('a finished read leaves nothing attached to its signal, which a session reuses', async () => {
+  const channel = { name: 'c', madeAt: 1 };
+  const subscribers = new Subscribers({ state: { machine: { channels: [channel] } } } as never);
+  const reused = new AbortController();
+  const linked = await subscribers.run(channel as never, reused.signal, async (signal) => signal);
+  reused.abort();
+  assert.equal(linked.aborted, false);
 });
