@@ -38,6 +38,10 @@ export const CLIENT_LIMITS = {
   sessionIdleMs: 15_000,
   /** A client uses plain calls for this long after a node turned out not to support sessions. */
   sessionProbeMs: 60_000,
+  /** New calls get a new session once the node has failed to serve calls for this long, which outlasts an election. */
+  sessionUnservedMs: 3000,
+  /** Reads of one event stream that await their first response from a node without sessions. */
+  plainUnansweredReads: 64,
 
   // Multiplexed calls, in sessions and in the streams of MultiplexService
   /** Commands in one message. */

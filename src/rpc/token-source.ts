@@ -18,6 +18,8 @@ export interface IssuedToken {
   readonly authorization: string;
   /** Infinity if unknown. */
   readonly expiresMs: number;
+  /** Whether it replaces a cached token that has another owner or other permissions. */
+  readonly changesGrant: boolean;
   wasAccepted: boolean;
 }
 
@@ -93,7 +95,9 @@ export class TokenSource {
   private fetch(): Promise<IssuedToken> {
     this.fetching ??= this.callSupplier()
       .then((text) => {
-        const token = { authorization: `Bearer ${text}`, expiresMs: expiryOf(text), wasAccepted: false };
+        const authorization = `Bearer ${text}`;
+        const changesGrant = grantOf(authorization) !== grantOf(this.current?.authorization ?? authorization);
+        const token = { authorization, changesGrant, expiresMs: expiryOf(text), wasAccepted: false };
         this.current = token;
         for (const listener of this.listeners) listener(token);
         return token;
@@ -138,11 +142,20 @@ export class TokenSource {
  * unknown, because only a node can tell whether the token is valid.
  */
 function expiryOf(token: string): number {
-  const claims = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();
+  const expiresMs = 1000 * Number(claimsOf(token)?.exp);
+  return expiresMs > Date.now() ? expiresMs : Number.POSITIVE_INFINITY;
+}
+
+/** A string that is the same for tokens with the same owner and permissions. */
+function grantOf(token: string): string {
+  const claims = claimsOf(token);
+  return claims ? JSON.stringify([claims.sub, claims.may]) : token;
+}
+
+function claimsOf(token: string): Partial<Record<'exp' | 'sub' | 'may', unknown>> | undefined {
   try {
-    const expiresMs = 1000 * (JSON.parse(claims) as { readonly exp: number }).exp;
-    return expiresMs > Date.now() ? expiresMs : Number.POSITIVE_INFINITY;
+    return JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString());
   } catch {
-    return Number.POSITIVE_INFINITY;
+    return undefined;
   }
 }

@@ -140,14 +140,18 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
   } catch (error) {
     if (!isUnknownMethod(toFlotillaError(error))) throw error;
   }
-  const connection = pool.connection(address, 'calls');
-  const { signal, release } = linkSignals([closing, call.signal]);
-  try {
-    return await connection.unaryOf(service, name, request, { timeoutMs: call.timeoutMs, signal });
-  } catch (error) {
-    pool.dropIfBroken(connection);
-    throw error;
-  } finally {
-    release();
-  }
+  const plain = async (): Promise<ResponseOf<Service, Name>> => {
+    const connection = pool.connection(address, 'calls');
+    const { signal, release } = linkSignals([closing, call.signal]);
+    try {
+      return await connection.unaryOf(service, name, request, { timeoutMs: call.timeoutMs, signal });
+    } catch (error) {
+      pool.dropIfBroken(connection);
+      throw error;
+    } finally {
+      release();
+    }
+  };
+  if (method !== CARRIED.get) return await plain();
+  return await pool.plainReads(address).run((request as proto.GetRequest).stream, [closing, call.signal], plain);
 }

@@ -7,6 +7,7 @@ import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { LearnedVersion } from './learned-version.js';
 import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
+import { PlainReads } from './plain-reads.js';
 import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
 import { ClientSession } from './session/client-session.js';
 import { SessionDuplex } from './session/session-duplex.js';
@@ -48,6 +49,7 @@ interface NodeLinks {
   readonly sessions: Partial<Record<SessionKind, ClientSession>>;
   readonly lanes: Map<Lane, Connection>;
   readonly crowd: { busy: number };
+  readonly plainReads: PlainReads;
   /** Set if the node does not support sessions. They are not tried again before this time. */
   plainUntilMs: number;
 }
@@ -92,6 +94,10 @@ export class ConnectionPool {
     if (this.closing.signal.aborted) connection.close();
     else lanes.set(lane, connection);
     return connection;
+  }
+
+  plainReads(address: string): PlainReads {
+    return this.nodeAt(address).plainReads;
   }
 
   /**
@@ -146,6 +152,7 @@ export class ConnectionPool {
     const call = new ProduceCall((to) => open(main, to), {
       events,
       isOrdered,
+      onUnserved: () => main?.recordUnserved(),
       crowd: this.clients.size > 1 ? this.nodeAt(address).crowd : { busy: 0 },
       // A plain call needs one copy less, but the clients of many streams must not need a connection each.
       openBulk: main && ((to) => open(this.clients.size > 1 ? this.session(address, 'batches') : undefined, to)),
@@ -189,7 +196,13 @@ export class ConnectionPool {
     if (known !== undefined) return known;
     for (const [other, node] of this.nodes)
       if (this.nodes.size >= LIMITS.clientHosts && !this.context.hosts.all.includes(other)) this.forget(other, node);
-    const node: NodeLinks = { sessions: {}, lanes: new Map(), crowd: { busy: 0 }, plainUntilMs: 0 };
+    const node: NodeLinks = {
+      sessions: {},
+      lanes: new Map(),
+      crowd: { busy: 0 },
+      plainReads: new PlainReads(),
+      plainUntilMs: 0,
+    };
     this.nodes.set(address, node);
     return node;
   }

@@ -22,6 +22,11 @@ export interface DuplexCall<Request> {
   close(): void;
 }
 
+/** Whether the node may be cut off from its cluster, so that another node could serve the call. */
+export function isUnserved({ code }: FlotillaError): boolean {
+  return code === 'NO_LEADER' || code === 'NOT_READY';
+}
+
 export function closedBeforeOpen(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the call was cancelled locally');
 }

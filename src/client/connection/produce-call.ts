@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { MESSAGE_BYTES_MAX } from '../../rpc/index.js';
 import { failureFromProto, failureToProto, type proto } from '../../wire/index.js';
-import type { DuplexCall, DuplexEvents } from './duplex-call.js';
+import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.js';
 
 export type ProduceCallEvents = DuplexEvents<proto.ProduceResponse>;
 
@@ -11,6 +11,8 @@ export interface ProduceCallOptions {
   readonly isOrdered: boolean;
   /** The number of producers that await responses from this node. Shared by all of them. */
   readonly crowd: { busy: number };
+  /** Called if the node is not in a state to take a batch, or the producer stops waiting for it. */
+  readonly onUnserved: () => void;
   /** Opens a separate call for large batches. Undefined if the first call has a connection to itself. */
   readonly openBulk: ((events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>) | undefined;
 }
@@ -76,6 +78,7 @@ export class ProduceCall {
 
   /** Ends the call. Nothing is reported afterwards. */
   close(): void {
+    if (!this.isClosed && this.inFlight > 0) this.options.onUnserved();
     this.isClosed = true;
     this.setBusy(false);
     this.main.call.close();
@@ -149,9 +152,10 @@ export class ProduceCall {
   private answered(route: Route, response: proto.ProduceResponse): void {
     const { outcome } = response;
     if (outcome?.$case !== 'leader') route.inFlight--;
-    if (outcome?.$case === 'failure' && this.options.isOrdered) {
-      const { retryable, uncertain } = failureFromProto(outcome.value);
-      if (retryable || uncertain) this.refusing = route;
+    if (outcome?.$case === 'failure') {
+      const failure = failureFromProto(outcome.value);
+      if (this.options.isOrdered && (failure.retryable || failure.uncertain)) this.refusing = route;
+      if (isUnserved(failure)) this.options.onUnserved();
     }
     this.setBusy(this.inFlight > 0);
     this.options.events.onResponse(response);

@@ -88,13 +88,15 @@ class EventResponses implements Responses<proto.ReadResponse> {
     this.plain?.close();
   }
 
-  private async nextPlain(): Promise<proto.ReadResponse | undefined> {
+  private nextPlain(): Promise<proto.ReadResponse | undefined> {
     const { attempt, lane } = this;
-    if (this.plain === undefined) {
+    if (this.plain !== undefined) return this.plain.next();
+    const { pool, closing } = attempt.context;
+    return pool.plainReads(attempt.address).run(this.request.stream, [closing, ...attempt.signals], async () => {
       const request = await forOlderNode(attempt, this.request);
       this.plain = plainResponses(attempt, proto.EventServiceDefinition, 'read', request, { lane, beginsAtOnce: true });
-    }
-    return await this.plain.next();
+      return await this.plain.next();
+    });
   }
 }
 

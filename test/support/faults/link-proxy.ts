@@ -20,7 +20,8 @@ const BOTH: readonly Direction[] = ['there', 'back'];
  */
 export class LinkProxy {
   private readonly server: Server;
-  private readonly targetPort: number;
+  /** Applies to new connections. */
+  targetPort: number;
   private readonly pairs = new Set<Pair>();
   private readonly conditions: Record<Direction, LinkCondition> = { there: CLEAR, back: CLEAR };
 

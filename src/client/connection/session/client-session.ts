@@ -18,6 +18,8 @@ import {
   SESSION_HEADER,
 } from '../../../rpc/index.js';
 import { decodeMessage, failureFromProto, proto } from '../../../wire/index.js';
+import { isUnserved } from '../duplex-call.js';
+import { tooManyReads } from '../plain-reads.js';
 import { clientClosed } from '../signals.js';
 import { CallBacklog } from './call-backlog.js';
 import { Deadlines } from './deadlines.js';
@@ -61,7 +63,12 @@ export class ClientSession implements Carrier {
   private isRetired = false;
   private socket: Http2Session | undefined;
   private liveness: Liveness | undefined;
+  private readonly ignoreTokens: (() => void) | undefined;
+  /** The first and the last time in the current series of unserved calls. */
+  private readonly unserved = { firstMs: 0, lastMs: Number.NEGATIVE_INFINITY };
   private lastId = 0;
+  /** The value of `lastId` when the last message arrived. */
+  private lastIdAtResponse = 0;
   private producers = 0;
   private consumers = 0;
 
@@ -78,6 +85,8 @@ export class ClientSession implements Carrier {
       expectsMore: () => this.state !== 'open' || this.consumers > 0 || this.calls.size > LIMITS.sessionFewCalls,
       prepare: () => this.admit(),
     });
+    // A session keeps the permissions that it started with.
+    this.ignoreTokens = cluster.tokens?.listen(({ changesGrant }) => changesGrant && this.retire());
     void this.run();
     // The calls have their own timeouts, and `run` reports a failure to connect.
     this.connection.waitForReady(Number.POSITIVE_INFINITY).then(
@@ -152,11 +161,24 @@ export class ClientSession implements Carrier {
     if (this.calls.size === 0) this.close();
   }
 
+  /**
+   * Records that the node could not serve a call, and retires the session if that continues. The address may belong to
+   * a load balancer, which chooses another node only for a new connection.
+   */
+  recordUnserved(): void {
+    const { unserved } = this;
+    const nowMs = performance.now();
+    if (nowMs - unserved.lastMs > LIMITS.sessionIdleMs) unserved.firstMs = nowMs;
+    unserved.lastMs = nowMs;
+    if (nowMs - unserved.firstMs >= LIMITS.sessionUnservedMs) this.retire();
+  }
+
   private async run(): Promise<void> {
     try {
       await this.stream.receiveDirectly(
         (stream, clusterId) => this.accepted(stream, clusterId),
         ({ frames }) => {
+          this.lastIdAtResponse = this.lastId;
           for (const frame of frames) this.dispatch(frame);
         },
       );
@@ -203,10 +225,7 @@ export class ClientSession implements Carrier {
       if (this.state === 'connecting') this.deadlines.set(call, call.terms.connectTimeoutMs);
       else if (this.state === 'handshaking') this.deadlines.set(call, call.terms.timeoutMs);
       else if (call.stream === undefined || this.backlog.tryAdmit(call.stream)) this.sendStart(call);
-      else if (!this.backlog.push(call.stream, call))
-        call.cancel(
-          new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more'),
-        );
+      else if (!this.backlog.push(call.stream, call)) call.cancel(tooManyReads());
     }
     if (this.backlog.length > 0) this.backlog.release((call) => this.sendStart(call));
   }
@@ -240,6 +259,7 @@ export class ClientSession implements Carrier {
 
   private failed(call: SessionCall, failure: FlotillaError): void {
     if (failure.code === 'SHUTTING_DOWN') this.isRetired = true;
+    if (call.terms.method.definition.requestStream && isUnserved(failure)) this.recordUnserved();
     this.options.cluster.security.onFailure?.(failure);
     this.outbox.drop(call.queue);
     this.finish(call, failure);
@@ -280,6 +300,8 @@ export class ClientSession implements Carrier {
       const failure = responseTimeoutError(this.address, timeoutMs);
       // Retries would keep adding frames to a connection that takes none.
       if (call.state === 'unsent' || call.queue.bytes > 0) this.isRetired = true;
+      // An HTTP/2 proxy answers pings even if its node does not.
+      if (call.id > this.lastIdAtResponse) this.recordUnserved();
       call.cancel(failure);
       // The queued reads of the event stream move to another node together, instead of timing out in waves.
       if (call.stream !== undefined) for (const waiting of this.backlog.drain(call.stream)) waiting.cancel(failure);
@@ -296,6 +318,7 @@ export class ClientSession implements Carrier {
     if (this.state === 'closed') return;
     this.state = 'closed';
     this.liveness?.stop();
+    this.ignoreTokens?.();
     this.deadlines.clear();
     this.stream.cancel();
     this.connection.close();
