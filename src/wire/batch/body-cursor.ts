@@ -7,7 +7,7 @@ const NIL = 0xc0;
  * Reads the five MessagePack types that a body uses: nil, unsigned integers, strings, binary and arrays. Each must be
  * in its shortest form. Any other input throws INVALID_ARGUMENT.
  *
- * Bodies are not read with msgpackr. On untrusted input, it would follow extension and record
+ * Bodies are written with msgpackr but not read with it. On untrusted input, it would follow extension and record
  * definitions, recurse without limit, replace invalid UTF-8 with U+FFFD and drop a leading U+FEFF.
  */
 export class BodyCursor {

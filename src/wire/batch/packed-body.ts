@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { Packr } from 'msgpackr';
 import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../../base/index.js';
 import {
   bodyHeaderOf,
@@ -22,12 +23,9 @@ import {
   type TextColumn,
 } from './batch-body.js';
 import { binaryHeader, malformed } from './body-cursor.js';
-import { type BodyValue, BodyWriter } from './body-writer.js';
 import { checkingBlocks } from './compressed-body.js';
 import { DataBlocks } from './data-blocks.js';
 import { checkingTags, encodeTags } from './tags-column.js';
-
-const writer = new BodyWriter();
 
 /** Encodes a batch of 1 to 65,536 events that have passed `checkNewEvent`. Each event's data is copied once. */
 export function packBody(events: readonly NewEvent[]): PackedBody {
@@ -62,30 +60,32 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
     isScheduled ||= encodeSchedule(event) !== 0;
   }
 
-  writer.clear();
-  writer.byte(bodyHeaderOf(isTagged, isScheduled));
-  writer.write(BODY_VERSION);
-  writer.write(count);
-  writer.write(namespaces.distinct);
-  writer.write(namespaces.index());
-  writer.write(lengthsColumn(lengths));
-  writer.binaryHeader(dataBytes);
-  const dataAt = writer.length;
-  writer.write(hasParents ? parentsColumn(events) : null);
-  writer.write(hasTypes ? textsColumn(events, (event) => event.type) : null);
-  writer.write(hasContentTypes ? textsColumn(events, (event) => event.contentType) : null);
-  writer.write(hasMetadata ? metadataColumn(events) : null);
-  if (isTagged) for (const column of encodeTags(events)) writer.write(column);
-  if (isScheduled) writer.write(schedulesColumn(events));
+  const front = packElements([BODY_VERSION, count, namespaces.distinct, namespaces.index(), lengthsColumn(lengths)]);
+  const dataHeader = binaryHeader(dataBytes);
+  const columns: unknown[] = [
+    hasParents ? parentsColumn(events) : null,
+    hasTypes ? textsColumn(events, (event) => event.type) : null,
+    hasContentTypes ? textsColumn(events, (event) => event.contentType) : null,
+    hasMetadata ? metadataColumn(events) : null,
+  ];
+  if (isTagged) columns.push(...encodeTags(events));
+  if (isScheduled) columns.push(schedulesColumn(events));
+  const back = packElements(columns);
 
-  const body = writer.finish(before, dataAt, dataBytes);
-  let offset = before + dataAt;
+  const bodyBytes = 1 + front.byteLength + dataHeader.byteLength + dataBytes + back.byteLength;
+  const body = Buffer.allocUnsafe(before + bodyBytes);
+  body[before] = bodyHeaderOf(isTagged, isScheduled);
+  body.set(front, before + 1);
+  let offset = before + 1 + front.byteLength;
+  body.set(dataHeader, offset);
+  offset += dataHeader.byteLength;
   position = 0;
   for (const { data } of events) {
     body.set(data, offset);
     // Reuse the saved length, because reading it from a typed array that is not in the CPU cache is slow.
     offset += lengths[position++] ?? 0;
   }
+  body.set(back, offset);
   return body;
 }
 
@@ -95,6 +95,17 @@ export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBo
   const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).byteLength));
   body[0] = bodyHeaderOf(hasTags(scheduled), false);
   return { body, count, checksum: crc32(body) };
+}
+
+const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
+
+/**
+ * Encodes elements without an array header, so that a body can be assembled from pieces around its data. The result is
+ * never overwritten, but callers should copy it, because it keeps a larger buffer alive.
+ */
+function packElements(elements: readonly unknown[]): Uint8Array {
+  assert(elements.length < 16, 'too many elements for a one-byte array header');
+  return packr.pack(elements).subarray(1);
 }
 
 /** Builds a dictionary-encoded column: distinct strings in order of first appearance, and an index per event. */
@@ -170,7 +181,7 @@ function schedulesColumn(events: readonly NewEvent[]): Uint8Array {
   return values;
 }
 
-function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): BodyValue {
+function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): unknown[] {
   const texts = new DistinctTexts(events.length);
   for (const event of events) texts.add(textOf(event) ?? '');
   return [texts.distinct, texts.index()];
