@@ -28,6 +28,8 @@ export const CLIENT_LIMITS = {
   sessionFrames: 64,
   /** A larger request or response is split into parts of this size, between which other calls get their turns. */
   sessionPartBytes: MiB / 4,
+  /** The total size of the requests that a client sends in parts at once, apart from one request of any size. */
+  sessionSplitBytes: 3 * MiB,
   /** No more is handed to the connection while this much is unwritten, because a later frame cannot overtake it. */
   sessionWritingBytes: MiB / 2,
   /** A session with at most this many calls does not wait for the rest of the event loop iteration before it sends. */
@@ -42,6 +44,8 @@ export const CLIENT_LIMITS = {
   sessionUnservedMs: 3000,
   /** Reads of one event stream that await their first response from a node without sessions. */
   plainUnansweredReads: 64,
+  /** Connections to such a node for the producers of a shared pool. Each has its own budget for requests and calls. */
+  plainProduceConnections: 4,
 
   // Multiplexed calls, in sessions and in the streams of MultiplexService
   /** Commands in one message. */

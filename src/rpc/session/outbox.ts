@@ -1,6 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { frameOf, weightOf } from './protocol.js';
+import { SplitBudget } from './split-budget.js';
 
 /** The unsent frames of one call. */
 export class FrameQueue {
@@ -14,6 +15,8 @@ export class FrameQueue {
 export interface OutboxOptions {
   /** Keeps large messages whole, which saves their receiver a copy. */
   readonly isBulk: boolean;
+  /** Set if the receiver limits the memory for incomplete messages. See {@link SplitBudget}. */
+  readonly splitBytesMax?: number;
   /** `written` must run when the connection has taken the message. */
   write(frames: proto.SessionFrame[], written: () => void): void;
   /** Whether other callbacks of this event loop iteration are likely to add frames. */
@@ -32,6 +35,9 @@ export class Outbox {
   private readonly options: OutboxOptions;
   /** The queues that have frames, in the order of their next turns. */
   private readonly ready: FrameQueue[] = [];
+  /** The queues whose next message waits for `splits`, oldest first. */
+  private readonly blocked: FrameQueue[] = [];
+  private readonly splits: SplitBudget | undefined;
   private readonly partBytes: number;
   private readonly writingBytesMax: number;
   private writingBytes = 0;
@@ -39,13 +45,14 @@ export class Outbox {
 
   constructor(options: OutboxOptions) {
     this.options = options;
+    this.splits = options.splitBytesMax === undefined ? undefined : new SplitBudget(options.splitBytesMax);
     this.partBytes = options.isBulk ? Number.POSITIVE_INFINITY : LIMITS.sessionPartBytes;
     this.writingBytesMax = options.isBulk ? LIMITS.unsentBytesPerStream : LIMITS.sessionWritingBytes;
   }
 
   /** The number of calls whose frames wait for the connection. */
   get waitingCalls(): number {
-    return this.ready.length;
+    return this.ready.length + this.blocked.length;
   }
 
   /** Queues a frame for the next flush, without scheduling one. */
@@ -63,7 +70,12 @@ export class Outbox {
   /** Discards the frames of a call that have not been handed to the connection. */
   drop(queue: FrameQueue): void {
     if (queue.frames.length === 0) return;
-    this.ready.splice(this.ready.indexOf(queue), 1);
+    const list = this.blocked.includes(queue) ? this.blocked : this.ready;
+    list.splice(list.indexOf(queue), 1);
+    if (this.splits?.release(queue.frames)) {
+      this.unblock();
+      this.schedule();
+    }
     for (const { payload } of queue.frames.splice(0)) queue.bytes -= weightOf(payload);
     queue.onWritten?.();
   }
@@ -78,7 +90,15 @@ export class Outbox {
 
   /** Writes as much as the connection has room for. */
   flush(writingBytesMax = this.writingBytesMax): void {
-    while (this.ready.length > 0 && this.writingBytes < writingBytesMax) this.writeMessage();
+    for (let next = this.ready[0]; next !== undefined && this.writingBytes < writingBytesMax; next = this.ready[0]) {
+      // A part fills a message, so only the first queue can contribute one.
+      if (this.splits?.admits(next.frames) ?? true) this.writeMessage();
+      else this.blocked.push(...this.ready.splice(0, 1));
+    }
+  }
+
+  private unblock(): void {
+    this.ready.unshift(...this.blocked.splice(0));
   }
 
   private readonly flushOnTick = (): void => process.nextTick(this.flushScheduled);
@@ -107,6 +127,7 @@ export class Outbox {
       this.ready.shift();
       if (queue.frames.length > 0) this.ready.push(queue);
     }
+    if (this.splits?.release(frames)) this.unblock();
     this.writingBytes += total;
     this.options.write(frames, () => {
       const wasFull = this.writingBytes >= this.writingBytesMax;
