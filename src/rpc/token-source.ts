@@ -60,6 +60,12 @@ export class TokenSource {
     return current;
   }
 
+  /** If calls are waiting for the function, returns the retryable error for an attempt that can wait no longer. */
+  pendingError(): FlotillaError | undefined {
+    if (this.fetching === undefined || Date.now() < (this.current?.expiresMs ?? 0)) return undefined;
+    return new RenewableError('UNAUTHENTICATED', 'token: the function has not returned yet; check its issuer');
+  }
+
   /** Reports each new token. While there are listeners, tokens are renewed on a timer. Returns a function to stop. */
   listen(listener: (token: IssuedToken) => void): () => void {
     this.listeners.add(listener);

@@ -275,10 +275,12 @@ export class ProducerConnection {
       if (this.state === connecting) this.opened(link);
       else link.close();
     } catch (error) {
-      const waitedMs = performance.now() - startedMs;
+      const failure = toFlotillaError(error);
+      // Time spent in the token function says nothing about the speed of the network.
+      const waitedMs = failure.code === 'UNAUTHENTICATED' ? 0 : performance.now() - startedMs;
       this.answerTimeout.recordTimeout(waitedMs);
       this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
-      if (this.state === connecting) this.failedAttempt(address, toFlotillaError(error));
+      if (this.state === connecting) this.failedAttempt(address, failure);
     }
   }
 

@@ -80,6 +80,7 @@ export class ClientSession implements Carrier {
     this.stream = this.connection.duplex('session', { metadata: isBulk ? { [SESSION_HEADER]: 'bulk' } : {} });
     this.outbox = new Outbox({
       isBulk,
+      splitBytesMax: LIMITS.sessionSplitBytes,
       // Ignore the result, because `run` reports a broken stream.
       write: (frames, written) => void this.stream.send({ frames }, written),
       expectsMore: () => this.state !== 'open' || this.consumers > 0 || this.calls.size > LIMITS.sessionFewCalls,
@@ -293,7 +294,10 @@ export class ClientSession implements Carrier {
 
   private timeOut(call: SessionCall): void {
     const { method, connectTimeoutMs, timeoutMs } = call.terms;
-    if (this.state === 'connecting' || method.definition.requestStream) {
+    // The node cannot accept a session before it gets the token, so a slow function must not count as a wrong address.
+    const noToken = this.state === 'handshaking' ? this.options.cluster.tokens?.pendingError() : undefined;
+    if (noToken !== undefined) call.cancel(noToken);
+    else if (this.state === 'connecting' || method.definition.requestStream) {
       this.isRetired = true;
       call.cancel(connectTimeoutError(this.address, connectTimeoutMs));
     } else {
