@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { LIMITS, toFlotillaError } from '../../base/index.js';
 import { CARRIED, type CarriedMethod, type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
-import { type DuplexCall, type DuplexEvents, dedicatedCall } from './duplex-call.js';
+import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { LearnedVersion } from './learned-version.js';
@@ -20,9 +20,10 @@ export type SessionKind = 'main' | 'scans' | 'batches';
 
 /**
  * The connections for plain calls. `calls`: calls with one response. `bulk`: listings, backups, and scans of a node
- * without sessions. `reads`: small reads of such a node. `publishes`: non-durable events.
+ * without sessions. `reads`: small reads of such a node. `appends`: a shared pool's producers on such a node.
+ * `publishes`: non-durable events.
  */
-export type Lane = 'calls' | 'reads' | 'bulk' | 'publishes';
+export type Lane = 'calls' | 'reads' | 'bulk' | `appends ${number}` | 'publishes';
 
 export type Connection = RpcClient<typeof proto.EventServiceDefinition>;
 
@@ -52,6 +53,8 @@ interface NodeLinks {
   readonly plainReads: PlainReads;
   /** Set if the node does not support sessions. They are not tried again before this time. */
   plainUntilMs: number;
+  /** The number of calls that have been assigned to the `appends` lanes. */
+  plainProduceCalls: number;
 }
 
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
@@ -140,14 +143,10 @@ export class ConnectionPool {
     events: ProduceCallEvents,
     isOrdered: boolean,
   ): Promise<ProduceCall> {
-    const open = (session: ClientSession | undefined, to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> => {
-      if (session !== undefined) return duplexIn(session, CARRIED.produce, timeoutMs, to);
-      const client = new RpcClient(proto.EventServiceDefinition, address, {
-        cluster: this.context.cluster,
-        ...KEEPALIVE,
-      });
-      return dedicatedCall(client, client.duplex('produce'), timeoutMs, to);
-    };
+    const open = (session: ClientSession | undefined, to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> =>
+      session === undefined
+        ? this.plainProduce(address, timeoutMs, to)
+        : duplexIn(session, CARRIED.produce, timeoutMs, to);
     const main = this.session(address);
     const call = new ProduceCall((to) => open(main, to), {
       events,
@@ -177,7 +176,7 @@ export class ConnectionPool {
     // The pings of grpc-js would time out while a handler blocks the process.
     const options = { keepaliveTimeMs: -1, cluster: this.context.cluster };
     const client = new RpcClient(proto.GroupServiceDefinition, address, options);
-    return dedicatedCall(client, client.duplex('consume'), timeoutMs, events);
+    return plainCall(client, client.duplex('consume'), timeoutMs, events);
   }
 
   /**
@@ -191,6 +190,20 @@ export class ConnectionPool {
     connection.close();
   }
 
+  private plainProduce(
+    address: string,
+    timeoutMs: number,
+    events: ProduceCallEvents,
+  ): DuplexCall<proto.ProduceRequest> {
+    if (this.clients.size > 1) {
+      const turn = this.nodeAt(address).plainProduceCalls++ % LIMITS.plainProduceConnections;
+      const shared = this.connection(address, `appends ${turn}`);
+      return plainCall(shared, shared.duplex('produce'), timeoutMs, events, () => this.dropIfBroken(shared));
+    }
+    const own = new RpcClient(proto.EventServiceDefinition, address, { cluster: this.context.cluster, ...KEEPALIVE });
+    return plainCall(own, own.duplex('produce'), timeoutMs, events);
+  }
+
   private nodeAt(address: string): NodeLinks {
     const known = this.nodes.get(address);
     if (known !== undefined) return known;
@@ -202,6 +215,7 @@ export class ConnectionPool {
       crowd: { busy: 0 },
       plainReads: new PlainReads(),
       plainUntilMs: 0,
+      plainProduceCalls: 0,
     };
     this.nodes.set(address, node);
     return node;

@@ -8,7 +8,7 @@ export interface DuplexEvents<Response> {
   onEnd(failure: FlotillaError | undefined): void;
 }
 
-/** A Produce or Consume call, within a session or on a dedicated connection. */
+/** A Produce or Consume call, within a session or as a plain call. */
 export interface DuplexCall<Request> {
   /** Nothing may be sent before this resolves. Rejects with UNREACHABLE, CANCELLED or the node's error. */
   readonly opened: Promise<void>;
@@ -31,18 +31,19 @@ export function closedBeforeOpen(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the call was cancelled locally');
 }
 
-/** Adapts a plain call that has its connection to itself, and closes the connection when the call ends. */
-export function dedicatedCall<Request, Response>(
+/** Adapts a plain call. `release` runs when it no longer needs its connection, which is closed by default. */
+export function plainCall<Request, Response>(
   connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf' | 'waitForReady' | 'close'>,
   call: ClientDuplex<Request, Response>,
   timeoutMs: number,
   events: DuplexEvents<Response>,
+  release = (): void => connection.close(),
 ): DuplexCall<Request> {
   let isOver = false;
   const close = (): void => {
     isOver = true;
     call.cancel();
-    connection.close();
+    release();
   };
   const ended = (failure?: FlotillaError): void => {
     if (isOver) return;

@@ -13,7 +13,7 @@ export interface ProduceCallOptions {
   readonly crowd: { busy: number };
   /** Called if the node is not in a state to take a batch, or the producer stops waiting for it. */
   readonly onUnserved: () => void;
-  /** Opens a separate call for large batches. Undefined if the first call has a connection to itself. */
+  /** Opens a separate call for large batches. Undefined if the first call is a plain call. */
   readonly openBulk: ((events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>) | undefined;
 }
 

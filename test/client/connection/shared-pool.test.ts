@@ -34,8 +34,26 @@ for (const hasSessions of [true, false])
         assert.equal((await client.get(id)).namespace, `/${n}`);
       }),
     );
-    assert.equal(node.connections, hasSessions ? 1 : 21);
+    assert.equal(node.connections, hasSessions ? 1 : 5);
   });
+
+test('producers that share connections to an old node outlive each other and a restart', async (context) => {
+  const { log, nodes } = await cluster(1);
+  const node = only(nodes);
+  await node.kill();
+  node.hasSessions = false;
+  await node.start();
+  const clients = clientsOf(context, clientOf(nodes), 12);
+  const produce = () => Promise.all(clients.map((client) => client.produce(EVENT)));
+  await produce();
+  await Promise.all(clients.splice(0, 4).map((client) => client.close()));
+  await until('their calls have ended', () => node.openStreams === 8);
+  await produce();
+  assert.equal(node.connections, 4);
+  await node.kill();
+  await Promise.all([produce(), node.start()]);
+  assert.equal(log.batches.length, 28);
+});
 
 test('batches that lose their shared connection are appended once', async (context) => {
   const { log, nodes } = await cluster(2);
