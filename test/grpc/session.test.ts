@@ -44,6 +44,10 @@ async function start(context: TestContext, handlers: Partial<CarriedHandlers> = 
   );
   const client = new RpcClient(proto.SessionServiceDefinition, address);
   context.after(() => client.close());
+  return { server, address, reads, internalErrors, another: () => sessionOf(client), ...sessionOf(client) };
+}
+
+function sessionOf(client: RpcClient<typeof proto.SessionServiceDefinition>) {
   const stream = client.duplex('session');
   const responses = stream[Symbol.asyncIterator]();
   const next = async (): Promise<string[]> => (await responses.next()).value?.frames.map(describe) ?? [];
@@ -51,7 +55,7 @@ async function start(context: TestContext, handlers: Partial<CarriedHandlers> = 
     await stream.send({ frames });
     return await next();
   };
-  return { server, stream, next, exchange, reads, internalErrors };
+  return { stream, next, exchange };
 }
 
 test('responses share a message, and a crash or a malformed request fails only its call', async (context) => {
@@ -64,15 +68,60 @@ test('responses share a message, and a crash or a malformed request fails only i
   );
 });
 
-test('a violation of the protocol ends the session', async (context) => {
-  const many = Array.from({ length: LIMITS.sessionFrames + 1 }, (_, n) => get(n + 1));
-  for (const [frames, message] of [
-    [[open(1, 'read'), get(1)], /^call_id: /],
-    [many, /^frames: 65 /],
-    [[{ ...get(1), method: 99 }], /^method: /],
-    [[{ ...get(1), kind: 99 }], /^kind: /],
-  ] as [proto.SessionFrame[], RegExp][])
-    await assert.rejects((await start(context)).exchange(...frames), { code: 'INVALID_ARGUMENT', message });
+const VIOLATIONS: Record<string, [proto.SessionFrame[], RegExp]> = {
+  'an id that is in use': [[open(1, 'read'), get(1)], /^call_id: 1 is in use/],
+  'a message with too many frames': [
+    Array.from({ length: LIMITS.sessionFrames + 1 }, (_, n) => get(n + 1)),
+    /^frames: 65 /,
+  ],
+  'an unknown method': [[{ ...get(1), method: 99 as number }], /^method: /],
+  'an unknown kind': [[{ ...get(1), kind: 99 as number }], /^kind: 99 /],
+  'a payload without a kind': [[{ ...get(1, '1'), kind: FrameKind.UNSPECIFIED }], /^payload: /],
+  'a request before its call': [[frameOf(1, FrameKind.MESSAGE)], /^call_id: 1 has not started/],
+  'a second request of a read': [[open(1, 'read'), frameOf(1, FrameKind.MESSAGE)], /^call_id: 1 has sent its last/],
+  'a request after END': [
+    [open(1, 'produce', FrameKind.END), frameOf(1, FrameKind.PART)],
+    /^call_id: 1 has sent its last/,
+  ],
+};
+
+for (const [title, [frames, message]] of Object.entries(VIOLATIONS))
+  test(`${title} ends only its session`, async (context) => {
+    const { stream, another, internalErrors } = await start(context, {
+      produce: (call) => call.receive(() => undefined),
+    });
+    const other = another();
+    await stream.send({ frames });
+    stream.end();
+    await assert.rejects(
+      stream.receive(() => undefined),
+      { code: 'INVALID_ARGUMENT', message },
+    );
+    assert.deepEqual(await other.exchange(get(1)), [ok(1)]);
+    assert.deepEqual(internalErrors, []);
+  });
+
+test('an incomplete request fails its call, and late frames and early cancellations are ignored', async (context) => {
+  const { exchange } = await start(context);
+  assert.deepEqual(await exchange(open(1, 'get', FrameKind.PART), frameOf(1, FrameKind.END)), ['1 INVALID_ARGUMENT']);
+  assert.deepEqual(await exchange(frameOf(1, FrameKind.MESSAGE), frameOf(9, FrameKind.ABORT), get(3)), [ok(3)]);
+  assert.deepEqual(await exchange(frameOf(3, FrameKind.END), get(2)), [ok(2)]);
+});
+
+test('a message that cannot be decoded ends only its session', async (context) => {
+  const { address, exchange } = await start(context);
+  const { methods, ...service } = proto.SessionServiceDefinition;
+  // The field `stream` has the number of `frames`, so its text is read as a truncated frame.
+  const session = { ...methods.session, requestType: proto.GetRequest };
+  const client = new RpcClient({ ...service, methods: { session } }, address);
+  context.after(() => client.close());
+  const stream = client.duplex('session');
+  await stream.send({ stream: '\x1a\x09', id: '', incarnation: '' });
+  await assert.rejects(
+    stream.receive(() => undefined),
+    { code: 'INVALID_ARGUMENT' },
+  );
+  assert.deepEqual(await exchange(get(1)), [ok(1)]);
 });
 
 test("calls count against the node's limit until they are cancelled or the session ends", async (context) => {

@@ -61,6 +61,8 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   private parts: RequestParts | undefined;
   private controller: AbortController | undefined;
   private request: unknown;
+  /** Whether the client has sent END, or the only request that the method takes. */
+  private isHalfClosed = false;
   private releaseSlot: (() => void) | undefined;
   private creditBytes = 0;
   private sentBytes = 0;
@@ -137,6 +139,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
     else if (kind === FrameKind.ABORT) this.cancel(new FlotillaError('CANCELLED', 'the client cancelled the call'));
     else if (kind === FrameKind.END) this.endRequests();
     else if (kind !== FrameKind.UNSPECIFIED) throw invalidArgument(`kind: ${kind} is not a frame kind`);
+    else if (payload.byteLength > 0) throw invalidArgument('payload: the frame has no kind; use MESSAGE or PART');
     this.wakeIfUnblocked();
   }
 
@@ -183,6 +186,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   private endRequests(): void {
+    this.isHalfClosed = true;
     if (this.parts === undefined && this.state !== 'awaiting-request') this.duplex?.end();
     else this.refuse(invalidArgument('the call ends before its request is complete'));
   }
@@ -192,6 +196,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   private takePayload(kind: proto.FrameKind, payload: Buffer): void {
+    if (this.isHalfClosed) throw invalidArgument(`call_id: ${this.id} has sent its last request; start a new call`);
     if (!this.takesRequests) return;
     if (kind === FrameKind.PART)
       this.parts ??= new RequestParts(this.carrier.nested.inbound, (why) => this.refuse(why));
@@ -206,6 +211,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   private async serve(bytes: Buffer): Promise<void> {
     const { nested, spareControllers } = this.carrier;
     const { path, definition } = this.method;
+    this.isHalfClosed = true;
     this.state = 'running';
     try {
       // Charged until the handler finishes, because the decoded request may hold views of the bytes.

@@ -50,6 +50,7 @@ class ServerSession implements Carrier {
   failure: unknown;
   private readonly routes: Routes;
   private readonly calls = new Map<number, CarriedCall>();
+  private highestId = -1;
   private consumers = 0;
   private heldBytes = 0;
   private onIdle: (() => void) | undefined;
@@ -123,6 +124,9 @@ class ServerSession implements Carrier {
       done++;
       bytes += frame.payload.byteLength;
       if (isStart) this.start(frame);
+      // A client may cancel a call whose first frame was still in its queue.
+      else if (frame.callId > this.highestId && frame.kind !== proto.FrameKind.ABORT)
+        throw invalidArgument(`call_id: ${frame.callId} has not started; set method in the first frame of a call`);
       this.calls.get(frame.callId)?.take(frame, frames.length === 1);
     }
     return starts < STARTS_PER_ITERATION ? undefined : nextTurn();
@@ -136,6 +140,7 @@ class ServerSession implements Carrier {
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread responses; read them before starting more calls');
     const call = new CarriedCall(callId, route, this);
     this.calls.set(callId, call);
+    this.highestId = Math.max(this.highestId, callId);
     if (call.method === CARRIED.consume) this.consumers++;
     call.begin();
   }
