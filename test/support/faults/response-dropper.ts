@@ -1,9 +1,24 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { proto } from '../../../src/wire/index.js';
 
 /** The size of an HTTP/2 frame header, which contains the frame's length and type. */
 const FRAME_HEADER_BYTES = 9;
 const DATA_FRAME = 0;
+const GRPC_PREFIX_BYTES = 5;
+
+/** The credit that opens a session's call is not a response, just as the headers of a plain call are not. */
+function isResponse(frame: Buffer): boolean {
+  if (frame.length === FRAME_HEADER_BYTES || frame[3] !== DATA_FRAME) return false;
+  try {
+    const [first, ...others] = proto.SessionResponse.decode(
+      frame.subarray(FRAME_HEADER_BYTES + GRPC_PREFIX_BYTES),
+    ).frames;
+    return others.length > 0 || first?.kind !== proto.FrameKind.UNSPECIFIED || first.creditBytes === 0;
+  } catch {
+    return true;
+  }
+}
 
 /**
  * A TCP proxy that resets the connection instead of forwarding every nth response. The node has received the request,
@@ -65,7 +80,7 @@ export class ResponseDropper {
       while (waiting.length >= FRAME_HEADER_BYTES) {
         const frameBytes = FRAME_HEADER_BYTES + waiting.readUIntBE(0, 3);
         if (waiting.length < frameBytes) return;
-        if (frameBytes > FRAME_HEADER_BYTES && waiting[3] === DATA_FRAME && ++this.responses % this.every === 0) {
+        if (isResponse(waiting.subarray(0, frameBytes)) && ++this.responses % this.every === 0) {
           this.dropped++;
           end();
           return;
