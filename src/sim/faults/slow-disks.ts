@@ -8,6 +8,8 @@ const DELAY_MS_MAX = 1000;
 /** A slow disk delays every Nth fsync, with N in this range. */
 const EVERY_MIN = 3;
 const EVERY_MAX = 13;
+/** Otherwise crashes could interrupt every start of a node, and leave the whole run without a majority. */
+const STARTUP_DELAYS_MAX = 40;
 
 /**
  * Delays occasional fsyncs on otherwise fast disks. A node then learns that records are committed before they are
@@ -51,8 +53,11 @@ export class SlowDisks {
     const { stats } = this.cluster;
     const every = between(this.random, EVERY_MIN, EVERY_MAX);
     let syncs = 0;
+    let startupDelays = 0;
     host.disk.faults.syncDelayMs = () => {
       if (++syncs % every !== 0) return 0;
+      startupDelays = host.stream === undefined ? startupDelays + 1 : 0;
+      if (startupDelays > STARTUP_DELAYS_MAX) return 0;
       stats.slowSyncs++;
       return between(this.random, DELAY_MS_MIN, DELAY_MS_MAX);
     };
