@@ -31,7 +31,7 @@ function retainByAgeOnly(stream: Stream): void {
 export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   /** Section 3.6.2, figure 3.7: omits the rule that a leader counts replicas only for entries of its own term. */
   'an entry of an old term is committed by counting replicas': {
-    foundWith: 2,
+    foundWith: 5,
     bug: { afterInput: (stream) => commit(stream, coreOf(stream).configuration, () => true) },
   },
   'the vote is not persisted': {
@@ -86,7 +86,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A follower acknowledges the end of its log, whether or not it matches the leader's. */
   'matchIndex is taken from the last index': {
-    foundWith: 15,
+    foundWith: 12,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -113,7 +113,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.1: a new leader treats the configuration that it inherited as committed. */
   'membership changes before an entry of the current term is committed': {
-    foundWith: 48,
+    foundWith: 9,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
   /** The leader leaves a joint configuration before it is committed. */
@@ -122,7 +122,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
   },
   'a learner counts toward the quorum': {
-    foundWith: 10,
+    foundWith: 5,
     bug: {
       afterInput(stream) {
         const { voters, learners } = stream.group.membership;
@@ -132,11 +132,11 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.3: commits ignore the outgoing voters. */
   'a joint configuration ignores the outgoing voters': {
-    foundWith: 10,
+    foundWith: 5,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
   'a candidate with an outdated log gets the vote': {
-    foundWith: 4,
+    foundWith: 12,
     bug: {
       started(stream) {
         serverOf(stream).log.isUpToDate = () => true;
@@ -154,7 +154,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, first step: a new leader does not know the commit index yet. */
   'reads are confirmed before the no-op is committed': {
-    foundWith: 19,
+    foundWith: 4,
     bug: {
       afterInput(stream) {
         const { role, commitIndex } = serverOf(stream);
@@ -164,7 +164,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, second step: another leader may have been elected in the meantime. */
   'a leader confirms reads without a majority': {
-    foundWith: 14,
+    foundWith: 55,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -177,7 +177,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4.1: the lease is checked against the time of the last input, which is stale after a pause. */
   'a leader that wakes from a pause trusts its lease': {
-    foundWith: 20,
+    foundWith: 11,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -199,7 +199,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_SNAPSHOT_BUGS,
   /** The leader deletes events on the basis of an uncommitted record. */
   'the start of the log advances before its record is committed': {
-    foundWith: 10,
+    foundWith: 9,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -220,10 +220,10 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_QUARANTINE_BUGS,
   ...PLANTED_STALE_FILE_BUGS,
   /** Public ids are accepted as proof of identity. */
-  'an outsider is accepted as a member': { foundWith: 9, bug: { acceptsOutsiders: true } },
+  'an outsider is accepted as a member': { foundWith: 8, bug: { acceptsOutsiders: true } },
   /** The leader expires events by its own clock without checking the other voters' clocks. */
   'a leader expires events by its own clock': {
-    foundWith: 7,
+    foundWith: 4,
     bug: {
       started(stream) {
         retainByAgeOnly(stream);
@@ -233,7 +233,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a leader timestamps events by its own clock': {
-    foundWith: 37,
+    foundWith: 173,
     bug: {
       started(stream) {
         retainByAgeOnly(stream);

@@ -28,7 +28,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
         group.evictThrough = () => undefined;
       },
     },
-    6,
+    13,
   ),
   'a purge leaves erased events in the index': planted({
     started({ index }) {
@@ -42,7 +42,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
         purge.deleteCopies = async () => [];
       }),
     },
-    3,
+    11,
   ),
   'a purge also removes the event after each erased one': planted(
     withPurge((purge) => {

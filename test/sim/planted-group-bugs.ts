@@ -90,7 +90,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     }),
   },
   'an event that awaits a retry unblocks its namespace': {
-    foundWith: 2,
+    foundWith: 6,
     bug: inRunners((runner) => {
       const workingSet = runner['workingSet'];
       const redeliverAfter = workingSet.redeliverAfter.bind(workingSet);
@@ -101,7 +101,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     }),
   },
   'all leases expire with the first one': {
-    foundWith: 8,
+    foundWith: 6,
     bug: inRunners((runner) => {
       const settlements = runner['settlements'];
       const expireLeases = settlements['expireLeases'].bind(settlements);

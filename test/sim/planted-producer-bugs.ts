@@ -8,7 +8,7 @@ import type { Planted } from './planted-bug.js';
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   /** The batch that has the same sequence is only in the leader's log and may never be committed. */
   'a rejection is based on an uncommitted batch': {
-    foundWith: 15,
+    foundWith: 1,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -55,7 +55,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A new leader checks sequences against its producer table before it has applied its whole log. */
   'a new leader decides before its no-op is applied': {
-    foundWith: 12,
+    foundWith: 24,
     bug: {
       started(stream) {
         const queue = queueOf(stream);
@@ -76,7 +76,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** In-flight batches are ignored, so a batch that is sent twice concurrently is stored twice. */
   'deduplication considers only committed batches': {
-    foundWith: 11,
+    foundWith: 1,
     bug: {
       started(stream) {
         admissionOf(stream).appended = () => undefined;

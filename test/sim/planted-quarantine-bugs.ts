@@ -20,7 +20,7 @@ export const PLANTED_QUARANTINE_BUGS: Readonly<Record<string, Planted>> = {
     bug: ignoresIdsIn('vote-request', 'vote-response'),
   },
   'a replacement acknowledges records in place of the quarantined replica': {
-    foundWith: 8,
+    foundWith: 25,
     bug: ignoresIdsIn('append', 'append-result'),
   },
   'a replacement keeps the replica id of its predecessor': {

@@ -15,7 +15,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Only the reader's own progress assertion can detect this bug. */
   'a search moves backwards': {
-    foundWith: 1,
+    foundWith: 10,
     bug: {
       started(stream) {
         const start = stream.search.bind(stream);

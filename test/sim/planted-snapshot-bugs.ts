@@ -40,7 +40,7 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
     bug: { concernsClients: true, ...withStates(({ channels: _, ...state }) => state) },
   },
   'a snapshot omits the consumer groups': {
-    foundWith: 9,
+    foundWith: 6,
     steps: STEPS,
     bug: { concernsClients: true, ...withStates(({ groups: _, ...state }) => state) },
   },
