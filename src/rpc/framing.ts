@@ -1,11 +1,10 @@
 import { encodeMessage } from '../wire/index.js';
-import type { RpcMethod } from './service.js';
 
 /** The gRPC message prefix: a compression flag and the length. */
 export const PREFIX_BYTES = 5;
 
 /** Encodes a message with its gRPC prefix. Large fields are copied only once. */
-export function encodeFramed(type: RpcMethod['requestType'], message: unknown): Buffer {
+export function encodeFramed(type: Parameters<typeof encodeMessage<never>>[0], message: unknown): Buffer {
   let framed: Buffer<ArrayBuffer> | undefined;
   const body = encodeMessage(type, message as never, (bytes) => {
     framed = Buffer.allocUnsafe(PREFIX_BYTES + bytes);

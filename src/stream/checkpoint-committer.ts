@@ -88,7 +88,8 @@ export class CheckpointCommitter {
     const leftMs = (): number => Math.ceil(commits.answeredMs + LIMITS.checkpointFollowUpMs - clock.nowMs());
     if (commits.held === undefined && leftMs() <= 0) return;
     await this.awaiting(projection, async () => {
-      await commits.held?.write();
+      const written: Promise<unknown> = commits.held?.write() ?? Promise.resolve();
+      await written;
       const answered = projections.get(projection.name);
       if (answered !== undefined && (await isBehind(answered)))
         await this.until(projection, (now) => now?.checkpoint !== answered.checkpoint, Math.max(0, leftMs()));
