@@ -25,7 +25,9 @@ export const TIME_LIMITS = {
   /** How long a leader waits for the fastest followers to confirm a read, before it asks the others. */
   readFallbackMs: 5,
   /** How long a leader collects entries for a follower that neither the quorum nor a reader needs. */
-  followerBatchMs: 10,
+  followerBatchMs: 40,
+  /** How long an entry may stay uncommitted before that batch is sent early. */
+  commitFallbackMs: 10,
   /** How long a read on a follower waits for a commit that its client knows of, before it asks the leader. */
   commitRequestMs: 3,
   /** How long a former leader waits for the outcome of its proposals. */

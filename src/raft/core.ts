@@ -156,7 +156,7 @@ export class RaftCore {
   /** When {@link tick} should next be called, unless other input arrives first. */
   get nextDeadlineMs(): number {
     const { role } = this.server;
-    if (role.name === 'leader') return leaderDeadlineMs(role);
+    if (role.name === 'leader') return leaderDeadlineMs(this.server, role);
     return !this.isQuiesced && this.server.mayCampaign ? this.server.campaignDueMs : Number.POSITIVE_INFINITY;
   }
 

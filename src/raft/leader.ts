@@ -13,7 +13,7 @@ import {
 import { recordPressure, yieldUnderPressure } from './disk-pressure.js';
 import { COMMIT_NOTICE, heartbeatsCoveredUntilMs, lacksCommit, sendHeartbeat } from './heartbeats.js';
 import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.js';
-import { holdsForBatch, needsCommitNotice, releaseBatch } from './passive-followers.js';
+import { batchDueMs, holdsForBatch, needsCommitNotice, releaseBatch } from './passive-followers.js';
 import { Progress } from './progress.js';
 import {
   asksToQuiesce,
@@ -62,6 +62,7 @@ export function becomeLeader(server: ServerState): void {
     fullRound: { startedMs: server.nowMs, isSparse: false },
     committedBy: [],
     batch: { releasedIndex: noopIndex, dueMs: Number.POSITIVE_INFINITY },
+    awaitedCommit: { index: server.commitIndex, dueMs: Number.POSITIVE_INFINITY },
     heartbeatDueMs: server.nowMs,
     sparseRoundMs: Number.NEGATIVE_INFINITY,
     transfer: undefined,
@@ -314,10 +315,11 @@ function sendFinalCommitNotices(server: ServerState, role: LeaderRole): void {
     if (lacksCommit(server, progress)) sendHeartbeat(server, role, peer, COMMIT_NOTICE);
 }
 
-export function leaderDeadlineMs({ quiescence, readRound, heartbeatDueMs, batch, transfer }: LeaderRole): number {
+export function leaderDeadlineMs(server: ServerState, role: LeaderRole): number {
+  const { quiescence, readRound, heartbeatDueMs, transfer } = role;
   const readDueMs = readRound?.dueMs ?? Number.POSITIVE_INFINITY;
   if (quiescence.name === 'quiesced') return readDueMs;
-  return Math.min(readDueMs, heartbeatDueMs, batch.dueMs, transfer?.untilMs ?? Number.POSITIVE_INFINITY);
+  return Math.min(readDueMs, heartbeatDueMs, batchDueMs(server, role), transfer?.untilMs ?? Number.POSITIVE_INFINITY);
 }
 
 export function tickLeader(server: ServerState, role: LeaderRole): void {
@@ -325,7 +327,7 @@ export function tickLeader(server: ServerState, role: LeaderRole): void {
     role.transfer = undefined;
     advanceMembershipChange(server, role);
   }
-  if (server.nowMs >= role.batch.dueMs) releaseBatch(server, role);
+  if (server.nowMs >= batchDueMs(server, role)) releaseBatch(server, role);
   if (server.role === role && !isQuiesced(server) && server.nowMs >= role.heartbeatDueMs) heartbeatIsDue(server, role);
   const { readRound } = role;
   if (server.role !== role || readRound === undefined || server.nowMs < readRound.dueMs) return;

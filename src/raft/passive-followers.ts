@@ -37,20 +37,29 @@ export function needsCommitNotice(server: ServerState, role: LeaderRole, progres
 }
 
 /**
- * Whether to hold back a follower's next entries until the batch is due. If a follower of the last quorum stalls, that
- * batch commits them, and its receiver takes the place in the quorum.
+ * Whether to hold back a follower's next entries until the batch is due. If a follower of the last quorum stalls, the
+ * batch is sent early and commits them, and its receiver takes the place in the quorum.
  */
 export function holdsForBatch(server: ServerState, role: LeaderRole, to: ActorId, progress: Progress): boolean {
-  const { batch, committedBy } = role;
+  const { batch, awaitedCommit, committedBy } = role;
   if (!mayWait(role, progress) || progress.nextIndex <= batch.releasedIndex || role.transfer !== undefined)
     return false;
   if (committedBy.includes(to) || !isPresentQuorum(server, committedBy)) return false;
   const delayMs = Math.min(LIMITS.followerBatchMs, server.settings.heartbeatIntervalMs / 2);
   batch.dueMs = Math.min(batch.dueMs, server.nowMs + delayMs);
+  if (awaitedCommit.index <= server.commitIndex) {
+    awaitedCommit.index = server.log.lastIndex;
+    awaitedCommit.dueMs = server.nowMs + LIMITS.commitFallbackMs;
+  }
   return true;
 }
 
-export function releaseBatch(server: ServerState, { batch }: LeaderRole): void {
+export function batchDueMs(server: ServerState, { batch, awaitedCommit }: LeaderRole): number {
+  return awaitedCommit.index > server.commitIndex ? Math.min(batch.dueMs, awaitedCommit.dueMs) : batch.dueMs;
+}
+
+export function releaseBatch(server: ServerState, { batch, awaitedCommit }: LeaderRole): void {
+  awaitedCommit.index = server.commitIndex;
   batch.releasedIndex = server.log.lastIndex;
   batch.dueMs = Number.POSITIVE_INFINITY;
 }

@@ -75,6 +75,8 @@ export interface LeaderRole {
   committedBy: readonly ActorId[];
   /** Entries after `releasedIndex` may be held back from passive followers until `dueMs`. */
   readonly batch: { releasedIndex: LogIndex; dueMs: number };
+  /** The batch is released early unless `index` commits by `dueMs`. */
+  readonly awaitedCommit: { index: LogIndex; dueMs: number };
   heartbeatDueMs: number;
   /** When the last sparse round began. */
   sparseRoundMs: number;

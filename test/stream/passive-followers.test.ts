@@ -68,15 +68,28 @@ test('the follower outside the majority gets batches, and can still be a success
   assert.equal(cluster.stream(3).group.role, 'leader');
 });
 
-test('a stalled follower delays one commit by one batch', async () => {
+test('a stalled follower delays one commit, until the batch is sent early', async () => {
   const cluster = await steady();
   cluster.node(2).storage.held = true;
   const receipt = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(receipt.state, 'pending');
-  await cluster.advance(LIMITS.followerBatchMs);
+  await cluster.advance(LIMITS.commitFallbackMs);
   assert.equal(receipt.state, 'resolved');
   await append(cluster, 3, 1);
+});
+
+test('further appends do not postpone the early batch for a stalled follower', async () => {
+  const cluster = await steady();
+  cluster.node(2).storage.held = true;
+  const receipt = trackPromise(cluster.stream(1).submit(batch()));
+  for (let waitedMs = 0; waitedMs < LIMITS.commitFallbackMs; waitedMs++) {
+    trackPromise(cluster.stream(1).submit(batch()));
+    await cluster.settle();
+    assert.equal(receipt.state, 'pending');
+    await cluster.advance(1);
+  }
+  assert.equal(receipt.state, 'resolved');
 });
 
 test('a crashed follower delays no commit', async () => {
