@@ -18,8 +18,13 @@ const FREE_WINDOW = 4;
 /** A command with this many conflicts waits half as long as a new one. */
 const SENIORITY = 4;
 const BACKOFF_MAX_MS = 8000;
-/** The largest share of a command's time that one wait may take. */
+/** The largest share of a command's remaining time that one wait may take. */
 const BACKOFF_SHARE = 1 / 4;
+/**
+ * Queued commands follow each other faster than another client can read and append, so they never lose to it and never
+ * notice it. After this many wins in a row, they leave it a gap of this many attempts.
+ */
+const STREAK = { wins: 100, gap: 8 };
 /** A window is forgotten if the client runs no command on the aggregate for this long. */
 const REMEMBERED_MS = 1000;
 const REMEMBERED_MAX = 1024;
@@ -35,6 +40,8 @@ interface Queue {
   /** Resolves when the last queued command has had its turn. */
   last: Promise<unknown> | undefined;
   window: number;
+  /** Wins since the last conflict or gap. */
+  wins: number;
   /** A moving average of the time to read, decide and append. */
   attemptMs: number;
   expiry: NodeJS.Timeout | undefined;
@@ -90,7 +97,8 @@ export class Contender {
       // An erasure also fails a condition, but is no sign of other contenders.
       if (conflict.reason === undefined)
         this.adjust((window) => Math.min(WINDOW.max, window + Math.min(WINDOW.step, 2 + window)));
-      await this.backOff(0);
+      for (const queue of turn.queues.values()) queue.wins = 0;
+      await this.attemptAfter(this.backoffMs(0));
     } else {
       this.leave();
       await this.takeTurn(names);
@@ -102,6 +110,7 @@ export class Contender {
   won(changed: readonly Named[]): void {
     const names = namesOf(changed);
     this.adjust((window) => window * WINDOW.decay);
+    for (const queue of this.turn?.queues.values() ?? []) queue.wins++;
     // Commands that only read an aggregate do not conflict with each other, so they must not keep its queue alive.
     for (const name of this.turn?.queues.keys() ?? [])
       if (!names.includes(name)) QUEUES.get(this.context)?.delete(name);
@@ -136,18 +145,27 @@ export class Contender {
     const expired = new Promise<never>((_, reject) => {
       this.timer = setTimeout(() => reject(this.timedOut()), this.remainingMs);
     });
+    const queuedMs = performance.now();
     await abortable(Promise.race([previous, expired]), this.signal, 'CANCELLED');
-    await this.backOff(FREE_WINDOW);
+    // Time in the queue counts as backoff. The waits of a long queue would otherwise add up beyond the deadline.
+    const delayMs = this.backoffMs(FREE_WINDOW) - (performance.now() - queuedMs);
+    await this.attemptAfter(Math.max(delayMs, this.limited(takeGapMs(queues.values()))));
   }
 
-  private async backOff(freeWindow: number): Promise<void> {
+  private backoffMs(freeWindow: number): number {
+    let windowMs = 0;
+    for (const { window, attemptMs } of this.turn?.queues.values() ?? [])
+      windowMs = Math.max(windowMs, (window - freeWindow) * attemptMs);
+    return (Math.random() * this.limited(windowMs)) / (1 + this.conflicts / SENIORITY);
+  }
+
+  private limited(waitMs: number): number {
+    return Math.min(waitMs, BACKOFF_MAX_MS, this.remainingMs * BACKOFF_SHARE);
+  }
+
+  private async attemptAfter(delayMs: number): Promise<void> {
     const { context, turn } = this;
     clearTimeout(this.timer);
-    let windowMs = 0;
-    for (const { window, attemptMs } of turn?.queues.values() ?? [])
-      windowMs = Math.max(windowMs, (window - freeWindow) * attemptMs);
-    const limitMs = Math.min(windowMs, BACKOFF_MAX_MS, context.timeoutMs * BACKOFF_SHARE, this.remainingMs);
-    const delayMs = (Math.random() * limitMs) / (1 + this.conflicts / SENIORITY);
     if (delayMs > 0) await pause(delayMs, [context.closing, this.signal]);
     this.attemptedMs = performance.now();
     this.timer = setTimeout(() => turn?.end(), TURN_MS);
@@ -180,7 +198,18 @@ function namesOf(readers: readonly Named[]): string[] {
 }
 
 function newQueue(): Queue {
-  return { last: undefined, window: 0, attemptMs: 0, expiry: undefined };
+  return { last: undefined, window: 0, wins: 0, attemptMs: 0, expiry: undefined };
+}
+
+/** Returns the gap that is due, if any, and starts a new streak. */
+function takeGapMs(queues: Iterable<Queue>): number {
+  let gapMs = 0;
+  for (const queue of queues) {
+    if (queue.wins < STREAK.wins) continue;
+    queue.wins = 0;
+    gapMs = Math.max(gapMs, STREAK.gap * queue.attemptMs);
+  }
+  return gapMs;
 }
 
 /** Removes an empty queue, after a delay if the next command should know its window. */
