@@ -6,7 +6,7 @@ import { isObjectUrl } from '../../src/objects/index.js';
 import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
-import { EXIT, printResult, sizeText, withProgress } from '../io/output.js';
+import { EXIT, printResult, sizeText, warn, withProgress } from '../io/output.js';
 import { accountsText, nonEmpty } from './backup.js';
 import { HISTORY_OPTION, KEY_OPTION, verifyBucket } from './backups.js';
 import { erasuresIn } from './erasure-file.js';
@@ -66,6 +66,7 @@ export function restoreCommand(): Command {
       return;
     }
     const selection = selectionOf(backup, settings);
+    if (into === undefined) warnOfMissingUnit(selection);
     if (settings.flag('dry-run')) await preview(selection, into, settings);
     else await (into === undefined ? restore(selection, settings) : restoreStream(selection, into, settings));
   });
@@ -108,6 +109,12 @@ function selectionOf(backup: string, settings: Settings): RestoreSelection {
     skipErasure: settings.text('skip-erasure'),
     intactOnly: settings.flag('intact-only'),
   };
+}
+
+/** A counter belongs to one stream. If none of a cluster's streams is named, the number may be meant as an age. */
+function warnOfMissingUnit({ backupDirectory, sourceStream, point }: RestoreSelection): void {
+  if (!isObjectUrl(backupDirectory) || sourceStream !== undefined || point?.kind !== 'event' || point.id) return;
+  warn(`--through ${point.counter} means event ${point.counter}; for an age, add a unit, as in ${point.counter}m`);
 }
 
 function reading<Result>(

@@ -257,7 +257,7 @@ test('a restore to a point in a gap reports the missing events and erasures', as
   assert.match(await at(withinMs), /may lack events from before that time.*00:00:10.000Z.*events 1 to 2 /s);
   assert.match(await at(beforeMs), /^warning: stream default may have erased events again[^\n]*\nNothing was/);
   assert.match(await preview('3', 1), /no event 3: retention deleted events 3 to 4 before their backup/);
-  assert.match(await preview('5'), /has a gap.*events 5 to 5 /s);
+  assert.match(await preview('5'), /--through 5 means event 5; for an age.*has a gap.*events 5 to 5 /s);
 });
 
 test('a node does not start empty beside an interrupted restore', async (t) => {

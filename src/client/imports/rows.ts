@@ -8,7 +8,7 @@ import type { Metadata } from '../metadata.js';
 import { withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { isJsonValue } from '../typed/stored-data.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce, warnWithCode } from '../warnings.js';
 import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
 import type { ImportRow, ImportSource } from './import-types.js';
 
@@ -83,7 +83,11 @@ export function encodeRow<Input>(
       if (input.timestamp !== undefined && input.timestamp !== null && givenOccurrenceOf(event) === undefined)
         Object.assign(event, { occurredAt: occurredAtFrom(input.timestamp, `events[${at}].timestamp`) });
       // A NULL or a misspelled column dates the event today.
-      if ('occurredAt' in input && givenOccurrenceOf(event) === undefined) dropped.push('empty occurredAt');
+      if ('occurredAt' in input && givenOccurrenceOf(event) === undefined) {
+        dropped.push('empty occurredAt');
+        // Labelled rows come from the CLI, which reports empty times itself.
+        if (label === undefined) warnOfEmptyTime(cursor, context.stream);
+      }
       findIgnoredKeys(input, dropped);
       warnIfRounded(input.data, cursor, context.stream);
       if (encoded[at] !== input && encoded[at]?.data !== input.data) findStrippedKeys(input, event, dropped);
@@ -93,6 +97,13 @@ export function encodeRow<Input>(
   } catch (error) {
     throw error instanceof FlotillaError ? rowError(error, { cursor, label }) : error;
   }
+}
+
+function warnOfEmptyTime(cursor: string, stream: string): void {
+  const message =
+    `${rowName(cursor)} has an empty occurredAt, so it gets the time of the import; ` +
+    'check the name of the column, or omit the key if a row has no time';
+  warnOnce(message, `empty occurredAt ${stream}`);
 }
 
 function warnIfRounded(data: unknown, cursor: string, stream: string): void {

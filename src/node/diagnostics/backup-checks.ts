@@ -17,7 +17,8 @@ export async function checkBackup(
   config: BackupConfig | undefined,
 ): Promise<Finding[]> {
   const { backups, state, group } = replication.cluster;
-  const command = config ? shellCommand`flotilla backups list ${config.url}` : 'flotilla backup --help';
+  const keyOption = config?.key() === undefined ? '' : ' --backup-key FILE';
+  const command = config ? shellCommand`flotilla backups list ${config.url}` + keyOption : 'flotilla backup --help';
   const findings: Finding[] = [];
   const add = (severity: Finding['severity'], evidence: string, stream?: string): void =>
     void findings.push({ check: 'backup', severity, evidence, command, ...(stream !== undefined && { stream }) });

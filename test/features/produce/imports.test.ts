@@ -149,8 +149,9 @@ test(
 );
 
 test(
-  'an import reports the rows whose time is empty',
-  withStream(async ({ client }) => {
+  'an import reports the rows whose time is empty, and warns once',
+  withStream(async ({ client, context }) => {
+    const warnings = captureWarnings(context);
     const store = client.typed(defineEvents({ '/rows/{id}': {} }));
     const times = [{ occurredAt: undefined }, { occurredAt: null as never }, { occurredAt: 0 }, {}];
     const source = () =>
@@ -158,6 +159,7 @@ test(
     const reports = [await store.import('typed', source), await client.import('untyped', source)];
     for (const { dropped } of [...reports, await store.verifyImport('typed', source)])
       assert.deepEqual(dropped, { 'empty occurredAt': 2 });
+    assert.match(warnings.join('\n'), /^.* 0 has an empty occurredAt.*$/);
   }),
 );
 

@@ -185,6 +185,9 @@ test(
         headers: { 'content-type': 'application/json' },
       });
     const flags = ['--cron', '30 2 29 2 *', '--time-zone', 'Europe/Berlin', '-n', '/a', '--tag', 'b'];
+    const setInUtc = () => run('set', 'leap', '--cron', '30 2 29 2 *', '-n', '/a');
+    assert.doesNotMatch((await setInUtc()) + (await run('set', 'leap', ...flags)), /warning/);
+    assert.match(await setInUtc(), /^warning: the time zone changed to UTC.* --time-zone Europe\/Berlin\n/);
     assert.match(await run('set', 'leap', ...flags), /"tags":\["b"\].*next run +\d+-02-29T01:30:00/s);
     const data = '{"id":12345678901234567890}';
     const answer = await post('daily', `{"everyMs":${DAY},"event":{"namespace":"/a","data":${data}}}`);
