@@ -102,7 +102,7 @@ test(
 
     query('INSERT INTO stop DEFAULT VALUES');
     await Promise.all(writers.map(outputOf));
-    assert.match(await run('move.mjs', 'verify'), /ok: true/);
+    assert.match(await run('move.mjs', '--verify'), /ok: true/);
     assert.deepEqual(query(misordered), []);
     const versions = new Map<string | undefined, number>();
     const events = (await toArray(client.read())).map((event) => {
