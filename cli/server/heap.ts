@@ -21,15 +21,25 @@ const HEAP_BYTES = 100 * 1024 * 1024;
  */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 
+/**
+ * Above this heap size, V8 also compacts aggressively. Such a collection discards optimized code, which slows a node to
+ * a third for a second or two, so the garbage of a steady load must stay below this size.
+ */
+const COMPACTED_HEAP_BYTES = 128 * 1024 * 1024;
+
 /** Limits heap growth. See {@link HEAP_BYTES}. */
 export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
     // The young generation may have outgrown its target during startup.
-    if (totalBytes - Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES) > HEAP_BYTES)
-      return '--optimize-for-size --heap-growing-percent=30';
-    return `--no-optimize-for-size --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
+    return growthFlags(totalBytes - Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES), usedBytes);
   });
+}
+
+function growthFlags(totalBytes: number, usedBytes: number): string {
+  const compaction = totalBytes > COMPACTED_HEAP_BYTES ? '--optimize-for-size' : '--no-optimize-for-size';
+  if (totalBytes > HEAP_BYTES) return `${compaction} --heap-growing-percent=30`;
+  return `${compaction} --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
 }
 
 /** Re-evaluates a V8 flag after each collection, because that is when V8 reads its growth limits. */
