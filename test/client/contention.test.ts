@@ -7,36 +7,41 @@ const COUNTER = [{ scope: { name: '/counter' } }];
 const CONFLICT = new FlotillaError('CONDITION_FAILED', 'the aggregate has changed');
 const ATTEMPT_MS = 50;
 
+/** Runs `work` with a clock that advances in steps of `stepMs`. */
+async function inSimulatedTime<T>(context: TestContext, stepMs: number, work: () => Promise<T>): Promise<T> {
+  context.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  context.mock.method(performance, 'now', () => Date.now());
+  const result = work();
+  let isRunning = true;
+  void Promise.allSettled([result]).then(() => {
+    isRunning = false;
+  });
+  while (isRunning) {
+    await new Promise(setImmediate);
+    context.mock.timers.tick(stepMs);
+  }
+  return result;
+}
+
 /**
  * Queues one client's commands in simulated time, with the longest backoffs. The first command loses `losses` times
  * to another client. Returns the idle time between consecutive commands.
  */
 async function gapsMs(context: TestContext, commands: number, losses: number): Promise<number[]> {
-  context.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
-  context.mock.method(performance, 'now', () => Date.now());
   context.mock.method(Math, 'random', () => 1);
   const client = { timeoutMs: 30_000, closing: new AbortController().signal };
-  const attempt = () => new Promise((resolve) => setTimeout(resolve, ATTEMPT_MS));
-  let isRunning = true;
-  const wins = Promise.all(
-    Array.from({ length: commands }, async (_, at) => {
-      const contender = new Contender(client, COUNTER, undefined);
-      for (let left = at === 0 ? losses : 0; left >= 0; left--) {
-        await contender.lost(CONFLICT, COUNTER);
-        await attempt();
-      }
-      contender.won(COUNTER);
-      return Date.now();
-    }),
+  const command = async (_: unknown, at: number) => {
+    const contender = new Contender(client, COUNTER, undefined);
+    for (let left = at === 0 ? losses : 0; left >= 0; left--) {
+      await contender.lost(CONFLICT, COUNTER);
+      await new Promise((resolve) => setTimeout(resolve, ATTEMPT_MS));
+    }
+    contender.won(COUNTER);
+    return Date.now();
+  };
+  const times = await inSimulatedTime(context, ATTEMPT_MS, () =>
+    Promise.all(Array.from({ length: commands }, command)),
   );
-  void Promise.allSettled([wins]).then(() => {
-    isRunning = false;
-  });
-  while (isRunning) {
-    await new Promise(setImmediate);
-    context.mock.timers.tick(ATTEMPT_MS);
-  }
-  const times = await wins;
   return times.slice(1).map((time, at) => time - (times[at] ?? 0) - ATTEMPT_MS);
 }
 
@@ -50,4 +55,18 @@ test('a long queue of commands leaves a gap for other clients after every 100', 
     [99, 8 * ATTEMPT_MS],
     [199, 8 * ATTEMPT_MS],
   ]);
+});
+
+test('a command that keeps losing slows down until its deadline, even if attempts take no time', async (context) => {
+  const waitsMs: number[] = [];
+  const losing = inSimulatedTime(context, 1, async () => {
+    const contender = new Contender({ timeoutMs: 1500, closing: new AbortController().signal }, COUNTER, undefined);
+    while (waitsMs.length < 100) {
+      const lostMs = Date.now();
+      await contender.lost(CONFLICT, COUNTER);
+      waitsMs.push(Date.now() - lostMs);
+    }
+  });
+  await assert.rejects(losing, { code: 'CONDITION_FAILED', message: /for 1500 ms/ });
+  assert.deepEqual(waitsMs, [...new Array(50).keys(), 50, 50, 50, 50, 50]);
 });

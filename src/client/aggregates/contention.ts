@@ -18,6 +18,11 @@ const FREE_WINDOW = 4;
 /** A command with this many conflicts waits half as long as a new one. */
 const SENIORITY = 4;
 const BACKOFF_MAX_MS = 8000;
+/**
+ * The shortest wait grows by a step with each conflict after the first. Seniority and the approaching deadline would
+ * otherwise turn a command that keeps losing into a busy loop.
+ */
+const BACKOFF_MIN = { stepMs: 1, maxMs: 50 };
 /** The largest share of a command's remaining time that one wait may take. */
 const BACKOFF_SHARE = 1 / 4;
 /**
@@ -163,8 +168,10 @@ export class Contender {
     return Math.min(waitMs, BACKOFF_MAX_MS, this.remainingMs * BACKOFF_SHARE);
   }
 
-  private async attemptAfter(delayMs: number): Promise<void> {
+  private async attemptAfter(backoffMs: number): Promise<void> {
     const { context, turn } = this;
+    const minMs = Math.min((this.conflicts - 1) * BACKOFF_MIN.stepMs, BACKOFF_MIN.maxMs, this.remainingMs);
+    const delayMs = Math.max(backoffMs, minMs);
     clearTimeout(this.timer);
     if (delayMs > 0) await pause(delayMs, [context.closing, this.signal]);
     this.attemptedMs = performance.now();
