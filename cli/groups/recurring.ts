@@ -1,10 +1,10 @@
 import { Command } from 'commander';
-import { FlotillaError, RECURRING_PAUSES } from '../../src/base/index.js';
-import type { RecurringInfo, RecurringOptions, RecurringSchedule } from '../../src/client/index.js';
+import { RECURRING_PAUSES } from '../../src/base/index.js';
+import type { RecurringInfo, RecurringOptions } from '../../src/client/index.js';
 import { checkRecurringName } from '../../src/event/index.js';
 import { addAttributeOptions, attributesOf } from '../events/event-options.js';
 import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf, warn } from '../io/output.js';
+import { printResult, tableOf } from '../io/output.js';
 
 /** `flotilla recurring …`: manages the schedules that append an event again and again. */
 export function recurringCommand(): Command {
@@ -42,7 +42,7 @@ Examples:
 function setCommand(): Command {
   const run = async (settings: Settings, name: string): Promise<void> => {
     const schedule = scheduleOf(settings);
-    await print(settings, await withClient(settings, (client) => replace(client.recurring(name), schedule)));
+    await print(settings, await withClient(settings, (client) => client.recurring(name).set(schedule)));
   };
   return addAttributeOptions(
     namedCommand('set', 'create or replace a recurring schedule', run, SET_HELP)
@@ -52,21 +52,6 @@ function setCommand(): Command {
       .option('-n, --namespace <namespace>', 'namespace of the event')
       .option('-d, --data <text>', 'event data (default: none)'),
   );
-}
-
-async function replace(schedule: RecurringSchedule, options: RecurringOptions): Promise<RecurringInfo> {
-  const defaultsToUtc = options.cron !== undefined && options.timeZone === undefined;
-  const before = defaultsToUtc ? await schedule.info().catch(ignoreUnreadable) : undefined;
-  const after = await schedule.set(options);
-  if (before?.timeZone !== undefined && before.timeZone !== after.timeZone)
-    warn(`the time zone changed to UTC; to keep it, repeat the command with --time-zone ${before.timeZone}`);
-  return after;
-}
-
-/** Setting a schedule needs no permission to read it. */
-function ignoreUnreadable(error: unknown): undefined {
-  if (error instanceof FlotillaError && ['NOT_FOUND', 'PERMISSION_DENIED'].includes(error.code)) return undefined;
-  throw error;
 }
 
 function scheduleOf(settings: Settings): RecurringOptions {

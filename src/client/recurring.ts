@@ -18,6 +18,7 @@ import { withDefaults } from './produce/default-metadata.js';
 import { type EventInput, toNewEvent } from './produce/event-input.js';
 import { type Receipt, receiptFromProto } from './produce/receipt.js';
 import { type EventForm, UNTYPED_FORM } from './typed/event-form.js';
+import { warnOnce } from './warnings.js';
 
 const RECURRING = proto.RecurringServiceDefinition;
 
@@ -84,7 +85,10 @@ export class RecurringSchedule<Input = EventInput> {
     );
     if (schedule?.event === undefined) throw invalidArgument('event: is required');
     const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
-    return infoOf(await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal: signalOf(options) }));
+    const signal = signalOf(options);
+    const response = await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
+    if (request.cron && !request.timeZone) warnIfZoneWasReset(request, response.previousTimeZone);
+    return infoOf(response);
   }
 
   /** Returns the settings and the next and last runs, or rejects with NOT_FOUND. */
@@ -159,6 +163,14 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
     const { schedules } = await callWithRetry(context, RECURRING, 'listRecurring', request, callOptions);
     return schedules.map((schedule) => infoOf({ schedule }));
   });
+}
+
+function warnIfZoneWasReset({ stream, name }: proto.GetRecurringRequest, previous: string): void {
+  if (previous === '' || /^(etc\/)?(utc|gmt)$/i.test(previous)) return;
+  warnOnce(
+    `the time zone of the schedule "${name}" in stream ${stream} changed from ${previous} to UTC; ` +
+      'to restore it, set the schedule again with its time zone',
+  );
 }
 
 function infoOf({ schedule }: proto.GetRecurringResponse): RecurringInfo {

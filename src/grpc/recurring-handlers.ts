@@ -9,7 +9,8 @@ export function recurringHandlers({ recurring }: Service): Handlers<typeof proto
     setRecurring: async ({ stream, name, cron, timeZone, everyMs, event }, { caller }) => {
       const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
       const request = { stream, name, ...timing, event: event && newEventFromProto(event, 'event') };
-      return { schedule: toProto(await recurring.set(caller, request)) };
+      const status = await recurring.set(caller, request);
+      return { schedule: toProto(status), previousTimeZone: status.previousTimeZone ?? '' };
     },
     getRecurring: async (request, { caller }) => ({ schedule: toProto(await recurring.show(caller, request)) }),
     listRecurring: async ({ stream, ...page }, { caller }) => {

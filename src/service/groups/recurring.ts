@@ -46,7 +46,7 @@ export interface RecurringStatus extends Omit<RecurringDefinition, 'event'> {
 
 /** Manages recurring schedules. Permissions apply to the namespace of a schedule's event. */
 export class RecurringUseCases {
-  readonly set: Call<SetRequest, RecurringStatus>;
+  readonly set: Call<SetRequest, RecurringStatus & { readonly previousTimeZone: string | undefined }>;
   readonly show: Call<Named, RecurringStatus>;
   readonly list: Call<{ readonly stream: string }, RecurringStatus[]>;
   readonly pause: Call<Named, void>;
@@ -65,7 +65,10 @@ export class RecurringUseCases {
         checkNewEvent(event, limits, 'event');
         if (scope !== undefined) requireWithin(scope, [event.namespace]);
         const findOwner = () => requireLastingPermission(context, event.namespace).then(() => ownerOf(context));
-        return statusOf(stream, await stream.recurring.set(target, { ...request, event }, findOwner));
+        const previous = stream.recurring.all.find((each) => each.name === target.name && target.isAccessible(each));
+        const schedule = await stream.recurring.set(target, { ...request, event }, findOwner);
+        const previousTimeZone = previous && 'timeZone' in previous.timing ? previous.timing.timeZone : undefined;
+        return { ...statusOf(stream, schedule), previousTimeZone };
       }),
     );
     this.show = dispatcher.register(OPERATIONS.getRecurring, (context, request: Named) =>

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { chooseHistory } from '../../../src/backup/index.js';
 import { LIMITS } from '../../../src/base/index.js';
@@ -12,6 +13,7 @@ import { expectedTimes, ZONES } from '../../support/clock-changes.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
 import { backupFixture, untilBackedUp } from '../backup/fixture.js';
 import { assertGone, assertStored, populate, versionIsActive } from '../erasure/fixture.js';
 
@@ -83,6 +85,10 @@ test(
     const tenant = await clientWith('tenant', { actions: ['append', 'read', 'manage'], namespaces: ['/tenant'] });
     const browser = cluster.client({ ca, apiKey: (await next.access.createToken({ permissions: [reports] })).token });
     const options = { everyMs: 1000, event };
+    const warned = once(process, 'warning');
+    for (const timeZone of ['Asia/Tokyo', undefined])
+      await app.recurring('job').set({ cron: '30 2 29 2 *', timeZone, event });
+    assert.match(String(await warned), /from Asia\/Tokyo to UTC/, 'the warning needs no read permission');
     assert.equal((await app.recurring('job').set(options)).owner, 'key:app');
     for (const call of [
       () => tenant.recurring('own').set(options),
@@ -187,7 +193,7 @@ test(
     const flags = ['--cron', '30 2 29 2 *', '--time-zone', 'Europe/Berlin', '-n', '/a', '--tag', 'b'];
     const setInUtc = () => run('set', 'leap', '--cron', '30 2 29 2 *', '-n', '/a');
     assert.doesNotMatch((await setInUtc()) + (await run('set', 'leap', ...flags)), /warning/);
-    assert.match(await setInUtc(), /^warning: the time zone changed to UTC.* --time-zone Europe\/Berlin\n/);
+    assert.match(await setInUtc(), /^warning: .*"leap".* from Europe\/Berlin to UTC/m);
     assert.match(await run('set', 'leap', ...flags), /"tags":\["b"\].*next run +\d+-02-29T01:30:00/s);
     const data = '{"id":12345678901234567890}';
     const answer = await post('daily', `{"everyMs":${DAY},"event":{"namespace":"/a","data":${data}}}`);
@@ -223,3 +229,12 @@ test(
     await until('the schedule has run', async () => (await sum('recurring_runs_total')) > runs);
   }),
 );
+
+test('set() warns only if it drops a time zone other than UTC', async (context) => {
+  await using cluster = await createTestCluster();
+  const warnings = captureWarnings(context);
+  const schedule = cluster.client.recurring('zoned');
+  for (const timeZone of [undefined, 'Etc/UTC', undefined, 'Europe/Paris', 'UTC', 'Asia/Tokyo', undefined])
+    await schedule.set({ cron: '30 2 29 2 *', timeZone, event });
+  assert.match(warnings.join('\n'), /^.*"zoned".* from Asia\/Tokyo to UTC.*$/);
+});

@@ -32,6 +32,7 @@ export interface SetRecurringRequest {
 
 export interface SetRecurringResponse {
   schedule: RecurringSchedule | undefined;
+  previousTimeZone: string;
 }
 
 export interface GetRecurringRequest {
@@ -345,13 +346,16 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return { schedule: undefined };
+  return { schedule: undefined, previousTimeZone: "" };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
   encode(message: SetRecurringResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.schedule !== undefined) {
       RecurringSchedule.encode(message.schedule, writer.uint32(10).fork()).join();
+    }
+    if (message.previousTimeZone !== "") {
+      writer.uint32(18).string(message.previousTimeZone);
     }
     return writer;
   },
@@ -375,6 +379,14 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.schedule = RecurringSchedule.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.previousTimeZone = reader.string();
             continue;
           }
         }
