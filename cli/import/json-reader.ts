@@ -49,9 +49,10 @@ export class JsonReader implements RowReader {
     if (text.trim() === '' || DUMP_HEADER.test(text)) return undefined;
     checkJsonLine(text, field);
     if (this.isMapped) return this.mapped(text, line);
-    const { id, timestamp, event } = exportedOf(text, field);
-    if (this.options.isPlain || !timestamp || givenOccurrenceOf(event) !== undefined)
-      return { line, id, timestamp, event };
+    const { id, timestamp, hasTimeKey, event } = exportedOf(text, field);
+    const isDated = givenOccurrenceOf(event) !== undefined;
+    if (hasTimeKey && !timestamp && !isDated) this.omissions.count('emptyTimes');
+    if (this.options.isPlain || !timestamp || isDated) return { line, id, timestamp, event };
     try {
       return { line, id, timestamp, event: Object.assign(event, { occurredAt: timeOf(String(timestamp), {}) }) };
     } catch (cause) {

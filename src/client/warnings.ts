@@ -6,6 +6,7 @@ const WARNINGS_MAX = 256;
 /** The `code` of a warning, by which a program can recognize or disable it. */
 type WarningCode =
   | 'FLOTILLA_DECLINED_EVENTS'
+  | 'FLOTILLA_EMPTY_TIMES'
   | 'FLOTILLA_IMPORT_RECEIVERS'
   | 'FLOTILLA_LATE_EVENTS'
   | 'FLOTILLA_MISSED_EVENTS'

@@ -235,3 +235,18 @@ test('a bytea column is not stored as its hex digits', async () => {
     '/a \\x7b7d',
   ]);
 });
+
+test('JSON lines with a null occurredAt and no timestamp are counted, even without a mapping', async () => {
+  const time = '2024-03-01T00:00:00Z';
+  const dated = [
+    { occurredAt: null, timestamp: time },
+    { occurredAt: time, timestamp: null },
+  ];
+  const rows = [{ occurredAt: null }, { timestamp: null }, {}, ...dated];
+  const lines = rows.map((row) => `${JSON.stringify({ namespace: '/a', ...row })}\n`);
+  for (const isPlain of [false, true]) {
+    const omissions = new Omissions(() => undefined);
+    await eventsOf(lines, [], { isPlain }, omissions);
+    assert.deepEqual(omissions.summary(), { emptyTimes: 1 });
+  }
+});

@@ -26,7 +26,7 @@ const ROW_CODES: ReadonlySet<string> = new Set([
 /** Stores the batches of one run, one at a time, and keeps its report. */
 export class ImportWriter<Cursor> {
   private readonly context: ClientContext;
-  private readonly name: string;
+  readonly name: string;
   private readonly options: ImportOptions<Cursor>;
   private readonly dropped = new Dropped();
   private readonly named: ImportReceiver[] = [];

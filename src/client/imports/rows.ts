@@ -8,7 +8,7 @@ import type { Metadata } from '../metadata.js';
 import { withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { isJsonValue } from '../typed/stored-data.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnWithCode } from '../warnings.js';
 import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
 import type { ImportRow, ImportSource } from './import-types.js';
 
@@ -68,6 +68,7 @@ export function cursorOf(row: ImportRow<unknown, unknown>): string {
 
 export function encodeRow<Input>(
   { context, form, defaults }: ImportTarget<Input>,
+  name: string,
   given: ImportRow<unknown, Input>,
   cursor: string,
 ): Row {
@@ -83,10 +84,10 @@ export function encodeRow<Input>(
       if (input.timestamp !== undefined && input.timestamp !== null && givenOccurrenceOf(event) === undefined)
         Object.assign(event, { occurredAt: occurredAtFrom(input.timestamp, `events[${at}].timestamp`) });
       // A NULL or a misspelled column dates the event today.
-      if ('occurredAt' in input && givenOccurrenceOf(event) === undefined) {
+      if (hasTimeKey(input) && givenOccurrenceOf(event) === undefined) {
         dropped.push('empty occurredAt');
         // Labelled rows come from the CLI, which reports empty times itself.
-        if (label === undefined) warnOfEmptyTime(cursor, context.stream);
+        if (label === undefined) warnOfEmptyTime(name, cursor, context.stream);
       }
       findIgnoredKeys(input, dropped);
       warnIfRounded(input.data, cursor, context.stream);
@@ -99,11 +100,16 @@ export function encodeRow<Input>(
   }
 }
 
-function warnOfEmptyTime(cursor: string, stream: string): void {
+/** A serialized draft has a `timestamp` of null, which only marks its version. */
+function hasTimeKey(input: object): boolean {
+  return 'occurredAt' in input || ('timestamp' in input && input.timestamp !== null);
+}
+
+function warnOfEmptyTime(name: string, cursor: string, stream: string): void {
   const message =
-    `${rowName(cursor)} has an empty occurredAt, so it gets the time of the import; ` +
+    `import "${name}": ${rowName(cursor)} has an empty time, so it gets the time of the import; ` +
     'check the name of the column, or omit the key if a row has no time';
-  warnOnce(message, `empty occurredAt ${stream}`);
+  warnWithCode('FLOTILLA_EMPTY_TIMES', message, `${stream} ${name}`);
 }
 
 function warnIfRounded(data: unknown, cursor: string, stream: string): void {

@@ -94,7 +94,7 @@ class SourcePass<Cursor, Input> {
       this.idleMs = undefined;
       const cursor = cursorOf(given);
       buffer.begin(cursor);
-      const row = encodeRow(this.target, given, cursor);
+      const row = encodeRow(this.target, writer.name, given, cursor);
       if (isFirst) writer.checkFirst(row);
       isFirst = false;
       const disorder = order.advance(given.cursor);

@@ -157,12 +157,16 @@ export function sentEventFromJson(line: string, field: string): SentEvent {
 export interface ExportedEvent {
   readonly id: EventId | undefined;
   readonly timestamp?: unknown;
+  /** Whether the line has the key `occurredAt`, even without a value. */
+  readonly hasTimeKey?: boolean;
   readonly event: NewEvent;
 }
 
 export function exportedEventFromJson(line: string, field: string): ExportedEvent {
   const record = eventRecord(line, field);
-  return { id: idOf(record, 'id', field), timestamp: record.get('timestamp'), event: newEventOf(record, field) };
+  const hasTimeKey = record.has('occurredAt');
+  const timestamp = record.get('timestamp');
+  return { id: idOf(record, 'id', field), timestamp, hasTimeKey, event: newEventOf(record, field) };
 }
 
 /** Parses an event. If its `data` is a JSON value other than a string, that is replaced by its text as written. */

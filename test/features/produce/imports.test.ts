@@ -159,7 +159,13 @@ test(
     const reports = [await store.import('typed', source), await client.import('untyped', source)];
     for (const { dropped } of [...reports, await store.verifyImport('typed', source)])
       assert.deepEqual(dropped, { 'empty occurredAt': 2 });
-    assert.match(warnings.join('\n'), /^.* 0 has an empty occurredAt.*$/);
+    const undated = { namespace: '/rows/0', timestamp: undefined };
+    await client.import('misspelled', () => [{ cursor: 0, event: undated }]);
+    await store.import('draft', () => [{ cursor: 0, event: JSON.parse(JSON.stringify(source()[3]?.event)) }]);
+    assert.deepEqual(
+      warnings.map((text) => /^import "(\w+)": .* 0 has an empty time/.exec(text)?.[1]),
+      ['typed', 'untyped', 'misspelled'],
+    );
   }),
 );
 
