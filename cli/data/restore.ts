@@ -114,7 +114,10 @@ function selectionOf(backup: string, settings: Settings): RestoreSelection {
 /** A counter belongs to one stream. If none of a cluster's streams is named, the number may be meant as an age. */
 function warnOfMissingUnit({ backupDirectory, sourceStream, point }: RestoreSelection): void {
   if (!isObjectUrl(backupDirectory) || sourceStream !== undefined || point?.kind !== 'event' || point.id) return;
-  warn(`--through ${point.counter} means event ${point.counter}; for an age, add a unit, as in ${point.counter}m`);
+  warn(
+    `--through ${point.counter} means event ${point.counter}; for an age, add a unit, as in 30m. ` +
+      "To select an event without this warning, give the event's id",
+  );
 }
 
 function reading<Result>(
