@@ -1,7 +1,9 @@
 #!/usr/bin/env node
+import { preventExitDeadlock } from '../src/platform/index.js';
 import { runCommandLine } from './command-line.js';
 import { printClientWarnings, watchStdout } from './io/output.js';
 
+preventExitDeadlock();
 const exitCodeOf = watchStdout();
 // Ignore errors on stderr. The exit code still reports the outcome, and a server must keep running.
 process.stderr.on('error', () => undefined);

@@ -1,7 +1,7 @@
 /** V8 tuning for a server process. A program that embeds a node keeps its own settings. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { collectGarbage } from '../../src/platform/index.js';
 
 /**
  * The target size of each of V8's two semi-spaces, which default to up to 16 MiB. Off-heap buffers accumulate in
@@ -162,8 +162,7 @@ async function collectAndShrink(): Promise<void> {
 
 /** Without compaction, the few objects that outlive a burst keep all of its pages allocated. */
 function collectAndCompact(): void {
-  setFlagsFromString('--expose-gc');
   setFlagsFromString('--compact-on-every-full-gc');
-  runInNewContext('gc()');
+  collectGarbage();
   setFlagsFromString('--no-compact-on-every-full-gc');
 }

@@ -1,8 +1,9 @@
-/** Hides the differences between Linux, macOS and Windows: fsync, locks, links, limits, free space and signals. */
+/** Hides the quirks of Linux, macOS, Windows and V8: fsync, locks, links, limits, free space, signals and garbage. */
 
 export * from './descriptors.js';
 export * from './files.js';
 export * from './fsync.js';
+export * from './garbage.js';
 export * from './kernel-lock.js';
 export * from './page-cache.js';
 export * from './processes.js';

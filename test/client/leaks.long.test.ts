@@ -5,8 +5,8 @@ import { afterEach, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
 import { type Event, FlotillaClient, type FlotillaError } from '../../src/client/index.js';
+import { collectGarbage } from '../../src/platform/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { collect } from '../support/collect.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { openResources, untilReleased } from '../support/open-resources.js';
@@ -142,7 +142,7 @@ test('a producer leaks no memory over tens of thousands of batches', async () =>
     node.received.length = 0;
     node.log.batches.length = 0;
     node.log.forget();
-    collect();
+    collectGarbage();
     return process.memoryUsage().heapUsed;
   };
   let left = Number.POSITIVE_INFINITY;
@@ -188,7 +188,7 @@ test('hundreds of calls of each kind leak no handles or memory', async () => {
       // Clears the fake node's request log so that it does not count as a leak.
       node.reads.length = 0;
       await untilReleased(idle);
-      collect();
+      collectGarbage();
       return process.memoryUsage().heapUsed;
     };
     const idle = openResources();

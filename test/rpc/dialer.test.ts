@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { connect, type TcpSocketConnectOpts } from 'node:net';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { collectGarbage } from '../../src/platform/index.js';
 import { Dialer } from '../../src/rpc/grpc-internals/dialer.js';
-import { collect } from '../support/collect.js';
 import { freePort } from '../support/processes/free-ports.js';
 
 test('a channel that keeps reconnecting to a closed port retains only its newest sockets', async () => {
@@ -17,7 +17,7 @@ test('a channel that keeps reconnecting to a closed port retains only its newest
     sockets.push(new WeakRef(socket));
     await assert.rejects(once(socket, 'connect'), { code: 'ECONNREFUSED' });
   }
-  collect();
+  collectGarbage();
   const kept = sockets.filter((socket) => socket.deref() !== undefined).length;
   // The last one or two sockets may still be referenced from the stack.
   assert.ok(kept <= LIMITS.openSocketsPerChannel + 2, `${kept} of ${sockets.length} sockets are still referenced`);

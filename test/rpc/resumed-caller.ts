@@ -5,9 +5,12 @@
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { preventExitDeadlock } from '../../src/platform/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
 import { produceRequest } from './rpc-fixture.js';
+
+preventExitDeadlock();
 
 const wasReset = new Int32Array(new SharedArrayBuffer(4));
 const server = new Worker(new URL('resetting-server.mjs', import.meta.url), { workerData: wasReset });

@@ -7,8 +7,11 @@ import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { END_HEADERS, END_STREAM, FRAME, frame, headerBlock } from '../../scripts/hostile/frames.js';
+import { preventExitDeadlock } from '../../src/platform/index.js';
 import { resetStream } from '../../src/rpc/status.js';
 import { until } from '../support/until.js';
+
+preventExitDeadlock();
 
 const INITIAL_WINDOW_SIZE = Buffer.from([0, 4]);
 const WINDOW = Buffer.from([0x3f, 0xff, 0xff, 0xff]);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { collectGarbage } from '../../src/platform/index.js';
 import { runSeed, SimulationFailure } from '../../src/sim/index.js';
-import { collect } from '../support/collect.js';
 import type { Planted } from './planted-bug.js';
 import { PLANTED_BUGS } from './planted-bugs.js';
 
@@ -25,7 +25,7 @@ async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise
 
 // A process that exits during a background compilation hangs if V8's compiler needs a garbage collection
 // (nodejs/node#54918). Planted code is compiled until the very end, and the heap is full of finished simulations.
-afterEach(() => collect());
+afterEach(() => collectGarbage());
 
 for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
   test(`detects a planted bug: ${name}`, async (context) => {

@@ -7,7 +7,10 @@
 import { writeSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { logIndex, seededRandom } from '../../src/base/index.js';
+import { preventExitDeadlock } from '../../src/platform/index.js';
 import { append, GROUP, openNode, RecordChain } from './fixture.js';
+
+preventExitDeadlock();
 
 const [dataDir = '', seed = '1', truncating = 'yes', segmentBytes = String(16 * 1024)] = process.argv.slice(2);
 const random = seededRandom(Number(seed));

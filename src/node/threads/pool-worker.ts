@@ -1,9 +1,9 @@
 /** The tasks of a worker thread. `ThreadPool` calls them by name. */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapStatistics } from 'node:v8';
 import { Tinypool } from 'tinypool';
 import { LIMITS } from '../../base/index.js';
 import type { BatchTask } from '../../grpc/decode-batch.js';
+import { collectGarbage } from '../../platform/index.js';
 import { runScan, type ScanTask } from '../../wire/index.js';
 
 /** Completes as soon as a thread has loaded this module. */
@@ -32,15 +32,8 @@ function moved(result: unknown, views: readonly Uint8Array[]): unknown {
   return Tinypool.move(movable as unknown as Parameters<typeof Tinypool.move>[0]);
 }
 
-let collectGarbage: (() => void) | undefined;
-
 /** Forces a garbage collection, because V8 would let the garbage of several large batches accumulate. */
 function freeMemory(): void {
   const { used_heap_size: heapBytes, external_memory: otherBytes } = getHeapStatistics();
-  if (heapBytes + otherBytes <= LIMITS.threadKeptBytes) return;
-  if (collectGarbage === undefined) {
-    setFlagsFromString('--expose-gc');
-    collectGarbage = runInNewContext('gc');
-  }
-  collectGarbage?.();
+  if (heapBytes + otherBytes > LIMITS.threadKeptBytes) collectGarbage();
 }

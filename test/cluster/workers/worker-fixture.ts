@@ -1,7 +1,10 @@
 /** A worker process for the group `g`. It exits on `/crash`, and blocks on `/block` for the time in the event. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../../../src/client/index.js';
+import { preventExitDeadlock } from '../../../src/platform/index.js';
 import { blockEventLoop } from './jobs.js';
+
+preventExitDeadlock();
 
 const [hosts = '', stream = ''] = process.argv.slice(2);
 await new FlotillaClient({ hosts, stream }).group('g').run(async ({ event }) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { getHeapCodeStatistics } from 'node:v8';
 import { FlotillaClient } from '../../../src/client/index.js';
-import { collect } from '../collect.js';
+import { collectGarbage } from '../../../src/platform/index.js';
 import { FakeLog } from '../fakes/fake-log.js';
 import { FakeNode } from '../fakes/fake-node.js';
 import { openResources, untilReleased } from '../open-resources.js';
@@ -104,7 +104,7 @@ export async function surviveOutages(context: TestContext, count: number): Promi
     }
     await untilReleased(standing);
     for (const host of hosts) host.forget();
-    collect();
+    collectGarbage();
     // Exclude compiled code. V8 keeps compiling for hundreds of outages, which is not a leak.
     const code = getHeapCodeStatistics();
     return process.memoryUsage().heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size;

@@ -5,6 +5,9 @@
 import { runServer, type StartNode } from '../../../cli/server/serve.js';
 import { actorId, FlotillaError } from '../../../src/base/index.js';
 import type { ServerConfig } from '../../../src/node/config/index.js';
+import { preventExitDeadlock } from '../../../src/platform/index.js';
+
+preventExitDeadlock();
 
 const [behaviour = '', logFile] = process.argv.slice(2);
 

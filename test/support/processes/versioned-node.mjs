@@ -1,5 +1,8 @@
 import { runServer } from '../../../dist/cli/server/serve.js';
 import { resolveConfig, startNode } from '../../../dist/src/node/index.js';
+import { preventExitDeadlock } from '../../../dist/src/platform/index.js';
+
+preventExitDeadlock();
 
 /*
  * Runs the built server with its highest supported protocol version set to the first argument, to simulate an older or
