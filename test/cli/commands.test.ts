@@ -8,7 +8,8 @@ import { checkPackedBody, packBody } from '../../src/wire/index.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { needsLinux, needsPosix } from '../support/needs.js';
-import { COMMAND, runCli, runCliWith, startCli } from '../support/processes/cli.js';
+import { COMMAND, runCliWith, startCli } from '../support/processes/cli.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 
 const log = new FakeLog();
 let node: FakeNode;
@@ -31,14 +32,14 @@ const id = (counter: number): string => `${String(counter).padStart(20, '0')}000
 const at = (...args: string[]): string[] => ['-H', '127.0.0.1', '-p', String(node.port), ...args];
 
 test('produce prints one id per line and a summary, and consume prints the events unchanged', async () => {
-  const produced = await runCli(at('produce', '-n', '/food', '-d', 'eggs', '-d', '', '-d', 'spam', '-P', '7.3'));
+  const produced = await callCli(at('produce', '-n', '/food', '-d', 'eggs', '-d', '', '-d', 'spam', '-P', '7.3'));
   assert.deepEqual([produced.code, produced.stderr], [0, '']);
   assert.equal(produced.stdout, `${id(1)}\n${id(2)}\n${id(3)}\nSuccessfully produced 3 events to /food\n`);
   assert.equal(log.batches.length, 1);
-  const empty = await runCli(['produce', '-n', '/none', '--port', String(node.port)]);
+  const empty = await callCli(['produce', '-n', '/none', '--port', String(node.port)]);
   assert.equal(empty.stdout, `${id(4)}\nSuccessfully produced 1 events to /none\n`);
 
-  const consumed = await runCli(at('consume', '-v', '-s', '1.1', '-l', '3'));
+  const consumed = await callCli(at('consume', '-v', '-s', '1.1', '-l', '3'));
   assert.deepEqual([consumed.code, consumed.stderr], [0, '']);
   const parent = `${id(7).slice(0, 20)}00003`;
   assert.equal(
@@ -47,7 +48,7 @@ test('produce prints one id per line and a summary, and consume prints the event
       `\nEventId: ${id(3)}, Parent: ${parent}\nNamespace: /food\nTimestamp: 2023-11-14T22:13:20.001Z\nspam\n` +
       `\nEventId: ${id(4)}\nNamespace: /none\nTimestamp: 2023-11-14T22:13:20.004Z\n`,
   );
-  const json = await runCli(at('consume', '--json', '-n', '/none'));
+  const json = await callCli(at('consume', '--json', '-n', '/none'));
   assert.equal(json.stdout, `{"id":"${id(4)}","namespace":"/none","timestamp":"2023-11-14T22:13:20.004Z"}\n`);
 });
 
@@ -74,10 +75,10 @@ test('consume --backwards reverses the order, and get prints events by id', asyn
   const one = `\nEventId: ${id(1)}\nNamespace: /a\none\n`;
   const two = `\nEventId: ${id(2)}\nNamespace: /b\ntwo\n`;
   const [backwards, got, missing, timed] = await Promise.all([
-    runCli(at('consume', '--backwards')),
-    runCli(at('get', '2.1', id(1))),
-    runCli(at('get', '1.1', '3.1', '2.1')),
-    runCli(
+    callCli(at('consume', '--backwards')),
+    callCli(at('get', '2.1', id(1))),
+    callCli(at('get', '1.1', '3.1', '2.1')),
+    callCli(
       at('consume', '--since', '2023-11-14T22:13:20Z', '--until', '1700000000002', '--start-at', '1.1', '--last', '5'),
     ),
   ]);
@@ -91,16 +92,16 @@ test('consume --backwards reverses the order, and get prints events by id', asyn
 });
 
 test('--stdin reads lines as raw bytes, and --ndjson reads JSON events', async () => {
-  const lines = await runCli(at('produce', '-n', '/l', '--stdin'), {
+  const lines = await callCli(at('produce', '-n', '/l', '--stdin'), {
     stdin: Buffer.from('one\r\n\nt\xff\xfewo\nlast', 'latin1'),
   });
   assert.equal(lines.stdout, `${id(1)}\n${id(2)}\n${id(3)}\n${id(4)}\nSuccessfully produced 4 events to /l\n`);
   const events = '{"namespace":"/j","data":"{\\"a\\":1}","type":"t","metadata":{"k":"v"}}\n\n{"dataBase64":"//4="}\r\n';
-  const ndjson = await runCli(at('produce', '-n', '/d', '--ndjson'), { stdin: events });
+  const ndjson = await callCli(at('produce', '-n', '/d', '--ndjson'), { stdin: events });
   assert.equal(ndjson.stdout, `${id(5)}\n${id(6)}\nSuccessfully produced 2 events to several namespaces\n`);
-  const all = await runCli(at('consume'));
+  const all = await callCli(at('consume'));
   assert.ok(all.stdoutBytes.includes(Buffer.from('\nt\xff\xfewo\n', 'latin1')));
-  const last = await runCli(at('consume', '--json', '-s', '4.1'));
+  const last = await callCli(at('consume', '--json', '-s', '4.1'));
   const [first, second] = last.stdout.trimEnd().split('\n').slice(-2);
   assert.match(first ?? '', /"namespace":"\/j",.*"type":"t","metadata":\{"k":"v"\},"data":"\{\\"a\\":1\}"\}$/);
   assert.match(second ?? '', /"namespace":"\/d",.*"dataBase64":"\/\/4="\}$/);
@@ -108,7 +109,7 @@ test('--stdin reads lines as raw bytes, and --ndjson reads JSON events', async (
 
 test('produce sends many lines in few batches and prints every id in order', async () => {
   const before = node.received.length;
-  const result = await runCli(at('produce', '-n', '/many', '--stdin'), {
+  const result = await callCli(at('produce', '-n', '/many', '--stdin'), {
     stdin: Array.from({ length: 50_000 }, (_, line) => `line ${line}\n`).join(''),
   });
   const printed = result.stdout.split('\n');
@@ -119,7 +120,7 @@ test('produce sends many lines in few batches and prints every id in order', asy
 });
 
 test('produce stops at a rejected line, prints the acknowledged ids and exits 1', async () => {
-  const bad = await runCli(at('produce', '-n', '/b', '--ndjson'), {
+  const bad = await callCli(at('produce', '-n', '/b', '--ndjson'), {
     stdin: '{"data":"good"}\n{"type":1}\n{"data":"never"}\n',
   });
   assert.deepEqual([bad.code, bad.stdout], [1, `${id(1)}\n`]);
@@ -129,7 +130,7 @@ test('produce stops at a rejected line, prints the acknowledged ids and exits 1'
       'error: line 2.type: must be a string (INVALID_ARGUMENT)\n',
   );
   node.onBatch = () => ({ failure: { code: 'MESSAGE_TOO_LARGE', message: 'too large: the limit is 3' } });
-  const refused = await runCli(at('produce', '-n', '/b', '-d', 'x'));
+  const refused = await callCli(at('produce', '-n', '/b', '-d', 'x'));
   assert.deepEqual(
     [refused.code, refused.stdout, refused.stderr],
     [1, '', 'error: too large: the limit is 3 (MESSAGE_TOO_LARGE)\n'],
@@ -155,7 +156,7 @@ test('if the node rejects a line, all earlier lines are appended and no later on
     [['import'], events],
   ] as const) {
     log.batches.length = 0;
-    const { code, stderr } = await runCli(at(...args), { stdin });
+    const { code, stderr } = await callCli(at(...args), { stdin });
     assert.equal(code, 1);
     assert.match(
       stderr,
@@ -210,7 +211,7 @@ test('produce exits 4 with OUTCOME_UNKNOWN if it times out after sending its eve
   const dying = await new FakeNode(1, new FakeLog()).start();
   mute.onBatch = () => 'append-silently';
   dying.onBatch = () => 'kill';
-  const runs = [mute, dying].map(({ port }) => runCli(['produce', '-n', '/u', '-d', 'x', '-p', String(port)]));
+  const runs = [mute, dying].map(({ port }) => callCli(['produce', '-n', '/u', '-d', 'x', '-p', String(port)]));
   for (const { code, stdout, stderr } of await Promise.all(runs)) {
     assert.deepEqual([code, stdout], [4, '']);
     assert.match(
@@ -251,7 +252,7 @@ test('produce prints the acknowledged ids and exits 4 if its producer expires du
 
 test('consume warns but succeeds if a majority did not confirm the end of the stream', async () => {
   node.confirmed = false;
-  const result = await runCli(at('consume'));
+  const result = await callCli(at('consume'));
   assert.deepEqual([result.code, result.stdout], [0, '']);
   assert.match(result.stderr, /^warning: .*could not be confirmed/);
 });
@@ -333,7 +334,7 @@ test('cluster status --json is an array with a row per member', async () => {
     { actorId: 1, address: node.address, role: 1, ...stats, reachable: true },
     { actorId: 2, address: '127.0.0.1:9' },
   ];
-  const result = await runCli(at('cluster', 'status', '--json'));
+  const result = await callCli(at('cluster', 'status', '--json'));
   assert.deepEqual(JSON.parse(result.stdout), [
     {
       actorId: 1,
@@ -365,9 +366,9 @@ test('environment variables can replace flags, and flags take precedence', async
     FLOTILLA_CLIENT_NAMESPACE: '/env',
     FLOTILLA_CLIENT_DATA: 'a,b',
   };
-  assert.match((await runCli(['produce'], { env })).stdout, /produced 2 events to \/env\n$/);
+  assert.match((await callCli(['produce'], { env })).stdout, /produced 2 events to \/env\n$/);
   assert.match(
-    (await runCli(['produce', '-n', '/flag', '-d', 'a,b'], { env })).stdout,
+    (await callCli(['produce', '-n', '/flag', '-d', 'a,b'], { env })).stdout,
     /produced 1 events to \/flag\n$/,
   );
 });
@@ -387,12 +388,12 @@ test('rejects a namespace or glob that Git Bash has converted to a Windows path'
   const produce = at('produce', '-n', path, '-d', 'x');
   const others = [at('consume', '-n', '/a', '--exclude', path), at('consume', '--glob', path), at('namespaces', path)];
   for (const command of [produce, ...others]) {
-    const { code, stderr } = await runCli(command, { env: { MSYSTEM: 'MINGW64' } });
+    const { code, stderr } = await callCli(command, { env: { MSYSTEM: 'MINGW64' } });
     assert.equal(code, 2, command.join(' '));
     assert.match(stderr, /MSYS_NO_PATHCONV=1/);
   }
   for (const env of [{ MSYSTEM: '' }, { MSYSTEM: 'MINGW64', MSYS_NO_PATHCONV: '1' }])
-    assert.equal((await runCli(produce, { env })).code, 0);
+    assert.equal((await callCli(produce, { env })).code, 0);
 });
 
 test('rejects arguments that are not valid UTF-8, but accepts a literal U+FFFD', needsLinux('/proc'), async () => {

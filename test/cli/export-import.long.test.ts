@@ -22,7 +22,7 @@ import { anyMetadata } from '../support/event-attributes.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { fc } from '../support/fast-check.js';
-import { runCli } from '../support/processes/cli.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 
 const ONLY_DROPPED_TIMES = /^warning: the timestamps of \d+ events are dropped.*\n$/;
 
@@ -54,16 +54,16 @@ test('export writes the same output as consume --json and leaves no partial file
   const events =
     line({ namespace: '/a', data: 'one', type: 't', metadata: { k: 'v' } }) +
     line({ namespace: '/b', dataBase64: '//4=' });
-  await runCli(at('produce', '--ndjson'), { stdin: events });
-  const consumed = await runCli(at('consume', '--json'));
+  await callCli(at('produce', '--ndjson'), { stdin: events });
+  const consumed = await callCli(at('consume', '--json'));
   const file = join(folder, 'all.jsonl');
-  const written = await runCli(at('export', '-o', file));
+  const written = await callCli(at('export', '-o', file));
   assert.deepEqual([written.code, written.stdout, written.stderr], [0, '', '']);
   assert.equal(readFileSync(file, 'utf8'), consumed.stdout);
-  const filtered = await runCli(at('export', '-n', '/b', '-s', '1.1'));
+  const filtered = await callCli(at('export', '-n', '/b', '-s', '1.1'));
   assert.equal(filtered.stdout, consumed.stdout.split('\n').slice(1).join('\n'));
 
-  const nowhere = await runCli(at('export', '-o', join(folder, 'missing', 'x')));
+  const nowhere = await callCli(at('export', '-o', join(folder, 'missing', 'x')));
   assert.equal(nowhere.code, 1);
   assert.ok(!existsSync(`${file}.part`));
   assert.match(nowhere.stderr, /^error: the file can't be written: ENOENT/);
@@ -71,8 +71,8 @@ test('export writes the same output as consume --json and leaves no partial file
 
 test('the version and any metadata survive import and export', async () => {
   const all = fc.sample(anyMetadata, 100).map((metadata) => Object.fromEntries(metadata.set('flotilla-version', '2')));
-  await runCli(at('import'), { stdin: all.map((metadata) => line({ namespace: '/a', metadata })).join('') });
-  const exported = (await runCli(at('export'))).stdout.trimEnd().split('\n');
+  await callCli(at('import'), { stdin: all.map((metadata) => line({ namespace: '/a', metadata })).join('') });
+  const exported = (await callCli(at('export'))).stdout.trimEnd().split('\n');
   assert.deepEqual(
     exported.map((text) => JSON.parse(text).metadata),
     all,
@@ -80,7 +80,7 @@ test('the version and any metadata survive import and export', async () => {
 });
 
 test('import assigns new ids, remaps the ids of earlier parents and preserves the other fields', async () => {
-  await runCli(at('produce', '-n', '/before', '-d', 'x'));
+  await callCli(at('produce', '-n', '/before', '-d', 'x'));
   const file = join(folder, 'in.jsonl');
   const time = '2020-01-01T00:00:00.000Z';
   writeFileSync(
@@ -99,17 +99,17 @@ test('import assigns new ids, remaps the ids of earlier parents and preserves th
       line({ id: id(10, 2), parentId: '6.3', namespace: '/a', timestamp: time, dataBase64: '//4=' }) +
       line({ id: id(11, 2), namespace: '/c', timestamp: time, metadata: { k: 'v' } }),
   );
-  const dry = await runCli(at('import', '--dry-run', file));
+  const dry = await callCli(at('import', '--dry-run', file));
   assert.deepEqual([dry.code, dry.stdout], [0, '5 events can be imported\n']);
   assert.match(dry.stderr, /^warning: 1 events lost their parent/);
   assert.equal(log.texts().length, 1, 'nothing was appended');
-  const imported = await runCli(at('import', file));
+  const imported = await callCli(at('import', file));
   assert.deepEqual([imported.code, imported.stdout], [0, 'Imported 5 events\n']);
   assert.match(
     imported.stderr,
     /^warning: 1 events lost their parent id because the parent is not earlier in the import/,
   );
-  const { stdout } = await runCli(at('export', '-s', '1.1'));
+  const { stdout } = await callCli(at('export', '-s', '1.1'));
   const events: EventJson[] = stdout
     .trimEnd()
     .split('\n')
@@ -127,10 +127,10 @@ test('import assigns new ids, remaps the ids of earlier parents and preserves th
   assert.equal(events[1]?.contentType, 'text/plain');
   assert.deepEqual(events[4]?.metadata, { k: 'v' });
 
-  const some = await runCli(at('import', '-n', '/b', '--keep-parents'), { stdin: readFileSync(file) });
+  const some = await callCli(at('import', '-n', '/b', '--keep-parents'), { stdin: readFileSync(file) });
   assert.deepEqual([some.code, some.stdout], [0, 'Imported 1 events\n']);
   assert.match(some.stderr, ONLY_DROPPED_TIMES);
-  const { stdout: last } = await runCli(at('export', '-s', '6.1'));
+  const { stdout: last } = await callCli(at('export', '-s', '6.1'));
   assert.deepEqual(JSON.parse(last).parentId, id(5, 2));
 });
 
@@ -144,7 +144,7 @@ test('import stops at an invalid line, keeps all earlier lines and reports the l
     [line({ namespace: '/$x' }), /\nerror: line 5001\.namespace: /],
   ] as const) {
     log.batches.length = 0;
-    const result = await runCli(at('import'), { stdin: Buffer.concat([Buffer.from(good), Buffer.from(bad)]) });
+    const result = await callCli(at('import'), { stdin: Buffer.concat([Buffer.from(good), Buffer.from(bad)]) });
     assert.deepEqual([result.code, result.stdout], [1, '']);
     assert.match(result.stderr, message);
     assert.equal(log.texts().length, 5000);
@@ -156,7 +156,7 @@ test('import resends a batch with an unknown outcome and continues', async () =>
   node.onBatch = () =>
     ++calls === 2 ? { failure: { code: 'OUTCOME_UNKNOWN', message: 'the outcome is unknown' } } : 'append';
   const stdin = Array.from({ length: 9000 }, (_, number) => line({ namespace: '/g', data: String(number) })).join('');
-  const result = await runCli(at('import', '-'), { stdin });
+  const result = await callCli(at('import', '-'), { stdin });
   assert.deepEqual([result.code, result.stdout], [0, 'Imported 9000 events\n']);
   assert.equal(calls, 4);
   assert.equal(log.texts().length, 9000);
@@ -175,10 +175,10 @@ test('export and import preserve arbitrary data up to the maximum event size', a
   for (const data of datas) log.append(packBody([{ namespace: '/large', data }]), 1);
   node.batchesPerMessage = 1;
   const file = join(folder, 'large.jsonl');
-  const exported = await runCli(at('export', '-o', file));
+  const exported = await callCli(at('export', '-o', file));
   assert.deepEqual([exported.code, exported.stderr], [0, '']);
   log.batches.length = 0;
-  const imported = await runCli(at('import', file));
+  const imported = await callCli(at('import', file));
   assert.equal(imported.code, 0);
   assert.match(imported.stderr, ONLY_DROPPED_TIMES);
   const events = log.batches.flatMap((batch) => eventsOf(batch));
@@ -189,13 +189,13 @@ test('export and import preserve arbitrary data up to the maximum event size', a
   // Other JSON encoders may escape every character.
   const escaped = `{"namespace":"/a","data":"${'\\u0061'.repeat(bytes)}"}\n`;
   log.batches.length = 0;
-  const produced = await runCli(at('produce', '--ndjson'), { stdin: escaped });
+  const produced = await callCli(at('produce', '--ndjson'), { stdin: escaped });
   assert.deepEqual([produced.code, produced.stderr, log.texts()[0]?.length], [0, '', bytes]);
 });
 
 test('export replaces the target of a symbolic link, and writes directly to a device or FIFO', async () => {
-  await runCli(at('produce', '-n', '/a', '-d', 'one'));
-  const expected = (await runCli(at('export'))).stdout;
+  await callCli(at('produce', '-n', '/a', '-d', 'one'));
+  const expected = (await callCli(at('export'))).stdout;
   const [file, link, dangling, fifo] = ['real', 'link', 'dangling', 'fifo'].map((name) => join(folder, name));
   assert.ok(file !== undefined && link !== undefined && dangling !== undefined && fifo !== undefined);
   writeFileSync(file, 'before', { mode: 0o600 });
@@ -203,15 +203,15 @@ test('export replaces the target of a symbolic link, and writes directly to a de
   symlinkSync('target', dangling);
   execFileSync('mkfifo', [fifo]);
   for (const path of [link, dangling]) {
-    assert.equal((await runCli(at('export', '-o', path))).code, 0);
+    assert.equal((await callCli(at('export', '-o', path))).code, 0);
     assert.ok(lstatSync(path).isSymbolicLink());
     assert.equal(readFileSync(path, 'utf8'), expected);
   }
   assert.equal(statSync(file).mode & 0o777, 0o600);
-  const exporting = runCli(at('export', '-o', fifo));
+  const exporting = callCli(at('export', '-o', fifo));
   const read = await readFile(fifo, 'utf8');
   assert.deepEqual([(await exporting).code, read, lstatSync(fifo).isFIFO()], [0, expected, true]);
-  const full = await runCli(at('export', '-o', '/dev/full'));
+  const full = await callCli(at('export', '-o', '/dev/full'));
   assert.equal(full.code, 1);
   assert.match(full.stderr, /^error: the file can't be written: ENOSPC/);
   assert.ok(lstatSync('/dev/full').isCharacterDevice());

@@ -4,7 +4,7 @@ import type { NewEvent } from '../../src/event/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
-import { runCli } from '../support/processes/cli.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 
 test('consume and export print only the events that match every part of the filter', async (context) => {
   const placed = (total: number): NewEvent => ({
@@ -19,8 +19,8 @@ test('consume and export print only the events that match every part of the filt
   log.append(packBody([1, 5, 7, 9].map(placed)), 1);
   const select = ['-n', '/none', '-n', '/ORDERS/**', '--ignore-case', '--exclude', '/orders/5', '--type', 'small'];
   const runs = [
-    runCli(at('consume', '--json', ...select)),
-    runCli(at('export', ...select, '--type', 'large', '--where', 'data.total < 9')),
+    callCli(at('consume', '--json', ...select)),
+    callCli(at('export', ...select, '--type', 'large', '--where', 'data.total < 9')),
   ];
   const namespaces = (await Promise.all(runs)).map(({ stdout, stderr }) => {
     assert.equal(stderr, '');
@@ -31,7 +31,7 @@ test('consume and export print only the events that match every part of the filt
   });
   assert.deepEqual(namespaces, [['/orders/1'], ['/orders/1', '/orders/7']]);
 
-  const wrong = await runCli(at('consume', '--where', 'total = 1'));
+  const wrong = await callCli(at('consume', '--where', 'total = 1'));
   assert.deepEqual([wrong.code, wrong.stdout], [2, '']);
   assert.match(wrong.stderr, /^error: option '--where <term>': where\[0\]: the field "total" is unknown/);
 });

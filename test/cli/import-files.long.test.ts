@@ -4,15 +4,16 @@ import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { textsOf } from '../support/in-memory.js';
-import { runCli, startCli } from '../support/processes/cli.js';
+import { startCli } from '../support/processes/cli.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 
 const GUIDE = readFileSync(new URL('../../docs/guides/importing-files.md', import.meta.url), 'utf8');
 
 test(
   "the guide's import names its receivers, keeps times and ids, and verifies",
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const cli = (args: string[], stdin = '') => runCli([...args, '-p', String(cluster.node(1).port)], { stdin });
+    const cli = (args: string[], stdin = '') => callCli([...args, '-p', String(cluster.node(1).port)], { stdin });
     const [, csv = '', flags = ''] = /```csv\n(.*?)```.*?flotilla import events\.csv(.*?)```/s.exec(GUIDE) ?? [];
     const command = ['import', ...(flags.match(/[^\s'\\]+/g) ?? [])];
     await cli(['group', 'create', 'mail', '-n', '/bookings/**']);
@@ -41,7 +42,7 @@ test(
 test(
   'an export reports cancellations, and an import keeps or reports its timestamps',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const cli = (args: string[], stdin = '') => runCli([...args, '-p', String(cluster.node(1).port)], { stdin });
+    const cli = (args: string[], stdin = '') => callCli([...args, '-p', String(cluster.node(1).port)], { stdin });
     const client = cluster.client();
     await client.append([{ namespace: '/pending', delayMs: 3_600_000 }]);
     const { id } = await client.append([{ namespace: '/cancelled', delayMs: 3_600_000 }]);
@@ -84,7 +85,7 @@ test(
       const line = Number(/^interrupted: \d+ events, up to line (\d+)/.exec(stderr)?.[1]);
       if (signal === 'SIGTERM')
         assert.deepEqual([code, line], [143, (await textsOf(client.read({ glob }))).length + 1]);
-      await runCli(flags.length === 0 ? [...command, `--from-line=${line + 1}`] : command, { stdin: csv });
+      await callCli(flags.length === 0 ? [...command, `--from-line=${line + 1}`] : command, { stdin: csv });
       assert.deepEqual(await textsOf(client.read({ glob })), rows);
     }
   }),
@@ -95,9 +96,9 @@ test(
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const command = ['import', '--map', 'namespace=/{id}', '--map', 'data={cents}', '-p', String(cluster.node(1).port)];
     for (const flags of [[], ['--name', 'cut']]) {
-      const { stderr } = await runCli([...command, ...flags], { stdin: 'id,cents\n1,99' });
+      const { stderr } = await callCli([...command, ...flags], { stdin: 'id,cents\n1,99' });
       assert.match(stderr, /line 2 has no line break/);
     }
-    assert.equal((await runCli(command, { stdin: 'id,cents\n1,9900\n' })).stderr, '');
+    assert.equal((await callCli(command, { stdin: 'id,cents\n1,9900\n' })).stderr, '');
   }),
 );

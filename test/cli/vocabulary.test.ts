@@ -9,6 +9,7 @@ import { COMMANDS } from '../../cli/command-line.js';
 import { candidatesFor } from '../../cli/completion.js';
 import { Settings } from '../../cli/io/options.js';
 import { runCli } from '../support/processes/cli.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 
 async function program(): Promise<Command> {
   const root = new Command('flotilla');
@@ -78,7 +79,7 @@ test('contexts can be shown and deleted, and numeric-looking names remain string
   const text = '\ufeffcurrent-context: a\r\ncontexts:\r\n  a: {port: 1}\r\n  b: {stream: 007}\r\n';
   writeFileSync(join(home, 'flotilla/config.yaml'), text, 'utf16le');
   const run = async (...args: string[]): Promise<unknown> =>
-    JSON.parse((await runCli(['context', ...args, '--json'], { env: { XDG_CONFIG_HOME: home } })).stdout);
+    JSON.parse((await callCli(['context', ...args, '--json'], { env: { XDG_CONFIG_HOME: home } })).stdout);
   const b = { name: 'b', current: false, host: 'localhost', stream: '007' };
   assert.deepEqual(await run('show', 'b'), b);
   await run('delete', 'a');

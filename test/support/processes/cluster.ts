@@ -12,6 +12,7 @@ import { ClusterNode, type DumpedEvent } from './cluster-node.js';
 import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
 import { EmbeddedNode, loadServer } from './embedded-node.js';
 import { freePorts } from './free-ports.js';
+import { callCli } from './in-process-cli.js';
 import { TestKey } from './secure-cluster.js';
 
 export interface ClusterOptions {
@@ -161,9 +162,13 @@ export class Cluster {
     return client;
   }
 
-  /** Runs a client command against one node. */
+  /** Runs a client command against one node. If the node runs in the test's process, so does the command. */
   async command(node: ClusterNode, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
-    return await flotilla([...args, '-p', String(node.port)], options);
+    const line = [...args, '-p', String(node.port)];
+    const { input, env, ...processOptions } = options;
+    if (!(node instanceof EmbeddedNode) || Object.keys(processOptions).length > 0) return await flotilla(line, options);
+    const { code, stdout, stderr } = await callCli(line, { stdin: input, env });
+    return { code, signal: null, stdout, stderr };
   }
 
   /** Asserts that no node has blocked its event loop since it became ready or since the previous call. */
