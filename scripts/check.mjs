@@ -43,7 +43,7 @@ const CHECKS = [
     remedy: 'npm run generate',
   },
   {
-    name: 'CLI, configuration and retry references are up to date',
+    name: 'generated references are up to date',
     command: [process.execPath, '--import', 'tsx', 'scripts/reference-docs.ts', '--check'],
     remedy: 'npm run docs',
   },

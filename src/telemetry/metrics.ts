@@ -37,11 +37,14 @@ const PERSIST_RECORDS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024];
 export type Metrics = ReturnType<typeof createMetrics>;
 
 /**
- * The metrics of one node, in a dedicated registry. A test compares them with docs/reference/metrics.md. Without
+ * The metrics of one node, in a dedicated registry. docs/reference/metrics.md is generated from them. Without
  * `ownsProcess`, it omits `process_*` and `nodejs_*`, whose observers can never be removed.
  */
 export function createMetrics({ ownsProcess = true } = {}) {
-  const registry = new Registry();
+  return registerMetrics(new Registry(), ownsProcess);
+}
+
+export function registerMetrics(registry: Registry, ownsProcess: boolean) {
   const instruments = instrumentsOf(registry);
   const callbacks: (() => unknown)[] = [];
   const processGauges = processMetrics(instruments);

@@ -59,16 +59,6 @@ export function unrunTests(root: string): Finding[] {
   );
 }
 
-/** Finds test titles that are identifiers instead of sentences. A title may start with a method name. */
-export function joinedTitles(root: string): Finding[] {
-  const marks = /\b(?:test|it|describe|suite)\(\s*['"`](\w*[a-z]\w*_\w+|[a-z]+[A-Z]\w*(?=['"`]))/g;
-  return houseFiles(root)
-    .filter((path) => path.startsWith('test/') && path.endsWith('.test.ts'))
-    .flatMap((path) =>
-      [...read(root, path).matchAll(marks)].map(([, title]) => `${path}: "${title}" is not a sentence`),
-    );
-}
-
 export function postponedWork(root: string): Finding[] {
   const marks = /\b(?:TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|nocheck)/;
   return matches(

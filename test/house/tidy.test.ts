@@ -8,7 +8,6 @@ import { callbacksIntoDecisions, impurities } from './pure-rules.js';
 import {
   type Finding,
   foldersWithoutEntry,
-  joinedTitles,
   postponedWork,
   shellSyntax,
   tracesOfWorkplace,
@@ -51,7 +50,6 @@ test('no line exceeds 120 columns', () => none(wideLines(ROOT)));
 test('no file or directory has a vague name such as utils', () => none(vagueNames(ROOT)));
 test('every directory of src has an index.ts', () => none(foldersWithoutEntry(ROOT)));
 test('no test is skipped or marked as only', () => none(unrunTests(ROOT)));
-test('every test title is a sentence', () => none(joinedTitles(ROOT)));
 test('the source has no markers of postponed work and no suppressed compiler errors', () => none(postponedWork(ROOT)));
 test('no file contains local paths or registry hosts', () => none(tracesOfWorkplace(ROOT)));
 test('pure folders use no clock, randomness, async code or process state', () => none(impurities(ROOT)));

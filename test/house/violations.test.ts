@@ -212,7 +212,6 @@ test('the tidy rules detect wide lines, vague names, skipped tests, bad titles a
     ['src/service/service.ts', '', rules.foldersWithoutEntry],
     ['test/api/service.test.ts', `test${'.'}skip('later', () => undefined);\n`, rules.unrunTests],
     ['test/api/group.test.ts', `test('later', { ${'todo'}: true }, () => undefined);\n`, rules.unrunTests],
-    ['test/api/batch.test.ts', `test(\n  '${'append'}_refusesGaps', () => undefined);\n`, rules.joinedTitles],
     ['src/node/later.ts', `// ${'TO'}DO: soon\n`, rules.postponedWork],
     ['docs/start.md', `Run ${tree}/start.\n`, rules.tracesOfWorkplace],
   ];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
+import { metricDefinitions } from '../../scripts/metric-docs.js';
 import { ERRORS } from '../../src/base/index.js';
 import { EventLoopMonitor } from '../../src/telemetry/event-loop-delay.js';
 import { createMetrics, type Metrics, RAFT_ROLES } from '../../src/telemetry/index.js';
@@ -10,7 +10,6 @@ interface Family {
   readonly name: string;
   readonly type: string;
   readonly help: string;
-  readonly labels: ReadonlySet<string>;
 }
 
 async function text(metrics: Metrics): Promise<string> {
@@ -25,17 +24,7 @@ function familiesOf(body: string): Family[] {
     const [, name = '', type = ''] = /^# TYPE (\S+) (\S+)$/.exec(line) ?? [];
     if (name === '') return [];
     const help = lines.find((other) => other.startsWith(`# HELP ${name} `))?.slice(`# HELP ${name} `.length) ?? '';
-    const samples = lines.filter((other) => other.startsWith(`${name}{`) || other.startsWith(`${name}_bucket{`));
-    return [
-      {
-        name,
-        type,
-        help,
-        labels: new Set(
-          samples.flatMap((sample) => [...sample.matchAll(/[{,](\w+)="/g)].map(([, label]) => label ?? '')),
-        ),
-      },
-    ];
+    return [{ name, type, help }];
   });
 }
 
@@ -46,45 +35,6 @@ async function withMetrics(body: (metrics: Metrics) => Promise<void>): Promise<v
   } finally {
     metrics.close();
   }
-}
-
-/** Adds a series to each metric that starts without one. */
-function giveSeries(metrics: Metrics): void {
-  metrics.clockSkew.set({ peer: 2 }, 1);
-  metrics.peerLinks.set({ peer: 2 }, 'open');
-  const { raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex } = metrics;
-  const ofRaft = [raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex];
-  for (const gauge of [
-    ...ofRaft,
-    metrics.streamBytes,
-    metrics.logBeginIndex,
-    metrics.firstCounter,
-    metrics.backup.lastCounter,
-  ])
-    gauge.set({ stream: 'a' }, 1);
-  for (const gauge of [metrics.matchIndex, metrics.replicationLag]) gauge.set({ stream: 'a', peer: 2 }, 1);
-  metrics.scheduledEvents.set({ stream: 'default' }, 0);
-  for (const gauge of [metrics.recurringSchedules, metrics.recurringStopped]) gauge.set({ stream: 'a' }, 0);
-  const projection = { stream: 'a', projection: 'totals' };
-  for (const gauge of [metrics.projections.lag, metrics.projections.stalled]) gauge.set(projection, 1);
-  metrics.projections.state.set(projection, 'running');
-  const { redelivered, skipped, ...gauges } = metrics.consumerGroups;
-  for (const gauge of Object.values(gauges)) gauge.set({ stream: 'a', group: 'billing' }, 1);
-  for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });
-}
-
-/** The rows of docs/reference/metrics.md: name, kind, labels, meaning. */
-function documented(): string[][] {
-  const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
-  return page
-    .split('\n')
-    .filter((line) => line.startsWith('| `flotilla_'))
-    .map((line) =>
-      line
-        .slice(1, -1)
-        .split('|')
-        .map((cell) => cell.trim().replaceAll('`', '')),
-    );
 }
 
 describe('metrics', () => {
@@ -102,42 +52,22 @@ describe('metrics', () => {
       }
     }));
 
-  it('docs/reference/metrics.md lists exactly the exported metrics, with their types, labels and help text', () =>
-    withMetrics(async (metrics) => {
-      giveSeries(metrics);
-      const ours = familiesOf(await text(metrics)).filter(({ name }) => name.startsWith('flotilla_'));
-      const expected = ours.map(({ name, type, labels, help }) => [
-        name,
-        type,
-        [...labels].filter((label) => label !== 'le').join(', '),
-        help,
-      ]);
-      assert.deepEqual(documented().toSorted(), expected.toSorted());
-    }));
-
-  it('labels are limited to enumerations, peers, streams, consumer groups and projections', () =>
-    withMetrics(async (metrics) => {
-      giveSeries(metrics);
-      const labels = new Set(
-        familiesOf(await text(metrics)).flatMap((family) =>
-          family.name.startsWith('flotilla_') ? [...family.labels] : [],
-        ),
-      );
-      assert.deepEqual([...labels].sort(), [
-        'action',
-        'budget',
-        'code',
-        'group',
-        'le',
-        'peer',
-        'projection',
-        'role',
-        'state',
-        'stream',
-        'task',
-        'type',
-      ]);
-    }));
+  it('labels are limited to enumerations, peers, streams, consumer groups and projections', () => {
+    const labels = new Set(metricDefinitions().flatMap(({ labelNames }) => labelNames));
+    assert.deepEqual([...labels].sort(), [
+      'action',
+      'budget',
+      'code',
+      'group',
+      'peer',
+      'projection',
+      'role',
+      'state',
+      'stream',
+      'task',
+      'type',
+    ]);
+  });
 
   it('counters with enumerated labels start at 0, so that the first increase is visible', () =>
     withMetrics(async (metrics) => {

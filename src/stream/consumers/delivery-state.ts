@@ -15,13 +15,41 @@ export type DeliveryState =
   /** No longer tracked. An event that is still unsettled is read again as a new object. */
   | 'closed';
 
-/** The states that may follow each state. Any other transition would lose an event or deliver it twice at once. */
-export const TRANSITIONS: Readonly<Record<DeliveryState, readonly DeliveryState[]>> = {
-  waiting: ['queued', 'backoff', 'closed'],
-  queued: ['leased', 'parking', 'closed'],
-  leased: ['settling', 'queued', 'backoff', 'parking', 'closed'],
-  settling: ['closed', 'leased'],
-  backoff: ['queued', 'parking', 'closed'],
-  parking: ['closed', 'backoff', 'queued'],
-  closed: [],
+/**
+ * The states that may follow each state, and when. Any other transition would lose an event or deliver it twice at
+ * once.
+ */
+export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in DeliveryState]?: string }>> = {
+  waiting: {
+    queued: 'Nothing blocks its lane',
+    backoff: 'It is first in its lane, and a delay from before it was read has not ended',
+    closed: 'It was removed, its key was deferred, or it duplicates a settled carried event',
+  },
+  queued: {
+    leased: 'It is sent to a consumer',
+    parking: 'An operator parks it',
+    closed: 'It was removed, or the filter or order changes',
+  },
+  leased: {
+    settling: 'The consumer acknowledges it',
+    queued: 'It is released, declined or rejected without a delay, or its lease is lost',
+    backoff: 'It is postponed or rejected with a delay, or is released while suspected of crashing a consumer',
+    parking: 'The consumer parks it, or its last attempt fails',
+    closed: 'It would be redelivered, but was removed or carried, or the runner has stopped',
+  },
+  settling: {
+    closed: 'The commit succeeds',
+    leased: 'The commit fails. The lease is renewed, so that the consumer can try again',
+  },
+  backoff: {
+    queued: 'The delay ends, or an operator retries it',
+    parking: 'An operator parks it',
+    closed: 'It was removed, or the filter or order changes',
+  },
+  parking: {
+    closed: 'The commit succeeds. Or it fails, and the event was removed or carried, or the runner has stopped',
+    backoff: 'The commit fails. The delay is `backoffMaxMs`',
+    queued: 'The commit fails, and the stored `backoffMaxMs` is 0, which the APIs do not allow',
+  },
+  closed: {},
 };

@@ -105,7 +105,7 @@ export class OpenEvent {
   /** Changes the state, and asserts that {@link TRANSITIONS} allows it. */
   moveTo(state: DeliveryState): void {
     // With `assert`, every transition would build the message.
-    if (!TRANSITIONS[this.currentState].includes(state))
+    if (TRANSITIONS[this.currentState][state] === undefined)
       throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
     this.currentState = state;
   }

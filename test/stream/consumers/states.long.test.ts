@@ -49,6 +49,8 @@ test('random deliveries take exactly the allowed transitions, and each state mat
       const { backlog, inFlight } = await group.stats();
       assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
     });
-  const allowed = Object.entries(TRANSITIONS).flatMap(([from, next]) => next.map((to) => `${from} to ${to}`));
+  const allowed = Object.entries(TRANSITIONS).flatMap(([from, next]) =>
+    Object.keys(next).map((to) => `${from} to ${to}`),
+  );
   assert.deepEqual([...taken].sort(), allowed.sort());
 });

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { TRANSITIONS } from '../../../src/stream/consumers/delivery-state.js';
 import { openEvent } from '../../support/fakes/consumer-group.js';
 
 test('an event cannot be queued while its acknowledgement is being committed', () => {
@@ -12,12 +10,4 @@ test('an event cannot be queued while its acknowledgement is being committed', (
     message: 'the delivery of event 7 cannot go from settling to queued',
   });
   assert.equal(open.state, 'settling');
-});
-
-test('the manual lists exactly the allowed transitions', () => {
-  const page = readFileSync(new URL('../../../docs/internals/delivery.md', import.meta.url), 'utf8');
-  assert.deepEqual(
-    [...page.matchAll(/^\| `(\w+)` \| `(\w+)` \|/gm)].map(([, from, to]) => [from, to]),
-    Object.entries(TRANSITIONS).flatMap(([from, next]) => next.map((to) => [from, to])),
-  );
 });
