@@ -10,7 +10,7 @@ const SEARCHES = {
   'retry a job': '/guides/jobs.html',
   "change an event's shape": '/guides/changing-events.html',
   'erase a customer': '/guides/erasure.html',
-  'restore a backup': '/operations/backup.html',
+  'restore a backup': '/operations/restore.html',
   'size a cluster': '/operations/checklist.html',
   'schema evolution': '/guides/changing-events.html',
   'delete user data': '/guides/erasure.html',

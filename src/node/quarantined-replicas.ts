@@ -10,7 +10,7 @@ import { DEFAULT_GROUP } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
 import type { proto } from '../wire/index.js';
 
-const GUIDE = 'see docs/operations/salvage.md';
+const GUIDE = 'see docs/operations/recovery.md';
 
 /** Decides when a node quarantines single replicas, instead of resyncing all its data or refusing to start. */
 export function quarantinePolicy(directory: NodeDirectory, metrics: Metrics, logger: Logger): QuarantinePolicy {

@@ -14,7 +14,7 @@ interface LegacySlot<Content> {
 /**
  * Decodes a binary slot of release 0.1.0a, or returns undefined if the bytes are not a valid slot. Such a file needs
  * no conversion, because ordinary writes replace its slots one at a time. The layout is in
- * docs/operations/upgrading-first-release.md.
+ * docs/internals/formats.md.
  */
 export function decodeLegacySlot<Content>(bytes: Uint8Array): LegacySlot<Content> | undefined {
   if (bytes.byteLength < HEADER_BYTES) return undefined;

@@ -1,4 +1,4 @@
-/** Runs the commands of the runbook's restore drills. */
+/** Runs the commands of the manual's restore procedures. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,11 +14,13 @@ import { runCli } from '../../support/processes/cli.js';
 import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
-const RUNBOOK = readFileSync('docs/operations/runbook.md', 'utf8');
+const SECTIONS = ['restore', 'staging'].flatMap((page) =>
+  readFileSync(`docs/operations/${page}.md`, 'utf8').split(/^## /m),
+);
 /** These depend on the machine that runs the test. */
 const MACHINE_CHECKS = ['fsync', 'disk-space'];
 
-/** An application with a worker, a projection and a webhook, and its operator. */
+/** An application with a worker, a projection, a webhook and a recurring schedule, and its operator. */
 class Shop {
   cluster: Cluster;
   apiKey = '';
@@ -81,16 +83,16 @@ class Shop {
     const env = {
       FLOTILLA_CLIENT_HOST: nodes.map(({ address }) => address).join(),
       FLOTILLA_CLIENT_CLUSTER_KEY: key.path,
-      FLOTILLA_CLIENT_BACKUP_KEY: this.backup.backupKey,
     };
     const localized = (word: string): string =>
       word
         .replace('s3://backups/shop', this.backup.url)
+        .replace('backup.key', this.backup.backupKey)
         .replace('2027-01-05T14:00Z', this.through)
         .replace(/^\/var\/lib\/flotilla|^\/srv\/staging/, dataDir);
     let output = '';
     for (const line of (this.blocks.shift() ?? assert.fail('the drill has no more commands')).split('\n')) {
-      const [program, ...args] = line.split(' ').map(localized);
+      const [program, ...args] = line.trim().split(/ +/).map(localized);
       if (program === 'rm' && args.at(-1)?.startsWith(dataDir)) execFileSync(program, args);
       else {
         assert.equal(program, 'flotilla');
@@ -120,7 +122,7 @@ class Shop {
     rmSync(this.cluster.dataDir, { recursive: true });
   }
 
-  async startRestored(): Promise<void> {
+  async finishRestore(): Promise<void> {
     this.cluster.node(1).start();
     await this.cluster.ready();
     await this.expectFindings([
@@ -129,8 +131,11 @@ class Shop {
       /revocations/,
       /projection "totals" may contain/,
       /webhook "shop" was paused/,
+      /nightly.* is paused/,
     ]);
     await this.cluster.start();
+    this.blocks.push(...commandsOf('Finish the restore'));
+    while (this.blocks.length > 0) await this.next();
   }
 
   /** Checks that the application continues where the restored events end, and its worker repeats none. */
@@ -142,14 +147,22 @@ class Shop {
     assert.deepEqual(await textsOf(this.admin()), [...restored, 'next']);
     assert.deepEqual([...this.readModel], [...restored, 'next']);
     assert.deepEqual([...this.handled], ['next']);
+    assert.equal((await this.admin().recurring('nightly').info()).pausedReason === 'manual', !sends);
     assert.equal(new Set(this.receiver.ids).size, sends ? 1 : 0);
     await this.expectFindings([]);
   }
 }
 
+/** Returns a section's shell blocks, except those that start a node, which needs the test's ports. */
+function commandsOf(title: string): string[] {
+  const section = SECTIONS.find((each) => each.startsWith(`${title}\n`)) ?? assert.fail(`no section "${title}"`);
+  return [...section.matchAll(/```sh\n(.*?)```/gs)]
+    .map(([, block = '']) => block.replaceAll('\\\n', '').trim())
+    .filter((block) => !block.startsWith('flotilla -d '));
+}
+
 function drill(title: string, nodes: number, body: (shop: Shop, t: TestContext) => Promise<void>): void {
-  const section = RUNBOOK.split(/^### /m).find((each) => each.startsWith(`${title}\n`)) ?? '';
-  const blocks = [...section.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block = '']) => block);
+  const blocks = commandsOf(title);
   test(`drill: ${title}`, async (t) => {
     const root = await scratchDirectory(t);
     const backup = { url: pathToFileURL(join(root, 'bucket')).href, backupKey: join(root, 'backup.key') };
@@ -163,6 +176,7 @@ function drill(title: string, nodes: number, body: (shop: Shop, t: TestContext) 
       const admin = shop.admin();
       await admin.createStream('orders');
       await admin.webhook('shop').create({ url: receiver.url });
+      await admin.recurring('nightly').set({ everyMs: 86_400_000, event: { namespace: '/reports/due' } });
       await admin.group('billing').create();
       await admin.projection('totals').create();
       shop.apiKey = (await admin.access.createKey('app', [{ actions: ['admin'], streams: ['orders'] }])).secret;
@@ -192,7 +206,7 @@ drill('A deleted stream', 3, async (shop) => {
   await shop.expectWorking(['a', 'b', 'c']);
 });
 
-drill('A release that wrote garbage', 3, async (shop) => {
+drill('Restore to a point in time', 3, async (shop) => {
   shop.through = new Date(await momentBetween()).toISOString();
   await shop.admin().setStream({ maxEvents: 2 });
   await shop.admin().createStream('junk');
@@ -203,8 +217,7 @@ drill('A release that wrote garbage', 3, async (shop) => {
   assert.match(await shop.next(), /orders: events 1 to 3 of/);
   await shop.loseNodes('SIGTERM');
   assert.match(await shop.next(), /warning: API keys that were revoked .*: payments\n/);
-  await shop.startRestored();
-  await shop.next();
+  await shop.finishRestore();
   await shop.expectWorking(['a', 'b', 'c']);
   assert.deepEqual(await textsOf(shop.admin('default')), ['note']);
   assert.deepEqual(
@@ -218,13 +231,12 @@ drill('Loss of all nodes', 3, async (shop) => {
   const output = await shop.next();
   assert.match(output, /--backup-url.*--peer-addr.*revocations.*webhook resume shop.*projection list/s);
   assert.doesNotMatch(output, /warning/);
-  await shop.startRestored();
-  await shop.next();
+  await shop.finishRestore();
   await shop.expectWorking(['a', 'b', 'c']);
   await shop.uploaded();
 });
 
-drill('A copy for staging', 1, async (shop, t) => {
+drill('From a backup', 1, async (shop, t) => {
   const production = shop.admin();
   await withCluster({ nodes: 1, args: ['--no-webhooks'], isSecure: true }, async (staging) => {
     shop.cluster = staging;

@@ -71,7 +71,7 @@ test(
     assert.deepEqual(await run('maxDeliveries'), ['7']);
     await run('.reset(');
     await run('.pause(');
-    await run('growFilter');
+    await linesOf('guides/releases.md', 'growFilter', { client });
     assert.equal((await group.info()).backlog, 9);
     await group.set({ maxInFlight: 5 });
     assert.equal((await group.set({ maxInFlight: 50 })).maxInFlight, 50);
