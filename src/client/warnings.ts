@@ -5,8 +5,12 @@ const WARNINGS_MAX = 256;
 
 /** The `code` of a warning, by which a program can recognize or disable it. */
 type WarningCode =
+  | 'FLOTILLA_COPIED_TAGS'
+  | 'FLOTILLA_COPIED_VERSION'
   | 'FLOTILLA_DECLINED_EVENTS'
   | 'FLOTILLA_EMPTY_TIMES'
+  | 'FLOTILLA_IGNORED_PARAMS'
+  | 'FLOTILLA_IMPLICIT_PARAMS'
   | 'FLOTILLA_IMPORT_RECEIVERS'
   | 'FLOTILLA_LATE_EVENTS'
   | 'FLOTILLA_MISSED_EVENTS'

@@ -2,42 +2,6 @@ import { excerpt } from '../../event/index.js';
 import { warnOnce } from '../warnings.js';
 import { traceTags } from './tag-trace.js';
 
-/** The tags that the caller passed to `event()`, by the draft's list. A spread of the draft keeps that list. */
-const PASSED = new WeakMap<readonly string[], { readonly own: readonly string[]; readonly length: number }>();
-
-export interface Derivation {
-  readonly template: string;
-  readonly tags: readonly string[];
-  /** Includes the names that have no value. */
-  readonly names: readonly string[];
-}
-
-/**
- * Combines an input's own tags with the derived ones. The copy of a draft or an event also has the tags that were
- * derived from its earlier data, which must not be stored with other data.
- */
-export function withDerivedTags(given: readonly string[], derived: Derivation, isCopy: boolean): string[] {
-  const passed = PASSED.get(given);
-  let own = given;
-  if (passed?.length === given.length) ({ own } = passed);
-  else if (isCopy) own = given.filter((tag) => isOwn(tag, given, derived));
-  const tags = [...new Set([...own, ...derived.tags])];
-  PASSED.set(tags, { own, length: tags.length });
-  return tags;
-}
-
-function isOwn(tag: string, given: readonly string[], { template, tags, names }: Derivation): boolean {
-  const name = nameOf(tag);
-  if (name === undefined || !names.includes(name)) return true;
-  if (tags.includes(tag) || tags.some((each) => nameOf(each) === name && !given.includes(each))) return false;
-  // Either the caller added it, or a value was removed from the data. Dropping it could hide the event from an erasure.
-  warnOnce(
-    `the copy of a ${template} event is stored with a "${name}" tag that its data does not give; ` +
-      'if the data has changed, set tags to undefined or create the event with event()',
-  );
-  return true;
-}
-
 /** The part of a tag before its colon, or undefined if it has none. */
 export function nameOf(tag: string): string | undefined {
   const colon = tag.indexOf(':');

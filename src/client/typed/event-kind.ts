@@ -9,11 +9,13 @@ import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin, STRING_TYPE } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
-import { warnOnce } from '../warnings.js';
-import { mayReturnName, withDerivedTags } from './derived-tags.js';
+import { warnOnce, warnWithCode } from '../warnings.js';
+import { mayReturnName } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
+import { DRAFTS, READ_EVENTS } from './originals.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
+import { staleTagsOf } from './stale-tags.js';
 import {
   isSchema,
   type SchemaInput,
@@ -30,6 +32,9 @@ const JSON_TYPE = 'application/json';
 
 /** An event to append, which may be the copy of one that was read. */
 type Input = EventInput & Origin;
+
+/** `metadata` is set if the data has another version than the definition. */
+type VersionedData = Omit<StoredData, 'isStable'> & { readonly metadata?: Metadata };
 
 /**
  * Marks the JSON of a draft of version 1, which would otherwise look like new data to a later version. Such drafts can
@@ -159,7 +164,10 @@ export class EventKind {
     // Keys of other types are left for the append to reject.
     const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
     const metadata = isConvertible ? recordOf(stamped) : stamped;
-    const draft = this.described(input, metadata, field, () => this.stored(input, field).output);
+    const derivedTags = this.tags && this.derive(input, this.stored(input, field).output, field).tags;
+    const passedTags = derivedTags ? [...(input.tags ?? [])] : [];
+    const draft = this.described(input, metadata, derivedTags && [...passedTags, ...derivedTags]);
+    this.remember(draft, passedTags, derivedTags ?? []);
     if (typeof input.data === 'string' && input.contentType === undefined)
       Object.assign(draft, { contentType: STRING_TYPE });
     if (this.versions.current === 1) return Object.defineProperty(draft, 'toJSON', FIRST_VERSION_JSON);
@@ -168,12 +176,17 @@ export class EventKind {
 
   /** Like {@link describe}, and encodes the data after validating it in the form in which readers will see it. */
   encode(input: Input, field: string): EventInput {
-    const kept = this.metadataOfOtherVersion(input, field);
-    const { data, output } = kept === undefined ? this.stored(input, field) : this.storedAsGiven(input, kept, field);
-    return Object.assign(
-      this.described(input, kept ?? this.versions.stamp(input.metadata), field, () => output),
-      { data, contentType: data && storedTypeOf(input) },
-    );
+    const { data, output, metadata } = this.versioned(input, field);
+    let tags: string[] | undefined;
+    if (this.tags !== undefined) {
+      const derived = this.derive(input, output, field);
+      const stale = staleTagsOf(input, this, derived);
+      tags = [...(input.tags ?? []).filter((tag) => !stale.includes(tag)), ...derived.tags];
+    }
+    return Object.assign(this.described(input, metadata ?? this.versions.stamp(input.metadata), tags), {
+      data,
+      contentType: data && storedTypeOf(input),
+    });
   }
 
   requireMetadata({ metadata }: EventInput, defaults: Metadata | undefined, field: string): void {
@@ -203,6 +216,7 @@ export class EventKind {
       timestamp,
       metadata: this.versions.upgradeMetadata(metadata),
     };
+    if (this.tags !== undefined) READ_EVENTS.add(params, { namespace, data, tags });
     const contentType = contentTypeOfCopy(data, event.contentType);
     if (contentType !== undefined) Object.assign(typed, { contentType });
     if (metadata.size > 0 && metadata.size > Number(metadata.has(VERSION_KEY)) + Number(metadata.has(COMPATIBLE_KEY)))
@@ -260,7 +274,7 @@ export class EventKind {
     return [sent.metadata, metadata].some((each) => this.ifValid({ data, contentType, metadata: each }, isSame));
   }
 
-  private tagValuesOf(namespace: string, data: unknown): TagValues {
+  tagValuesOf(namespace: string, data: unknown): TagValues {
     return this.tags === undefined ? {} : this.tags({ params: this.match(namespace) ?? {}, data });
   }
 
@@ -286,35 +300,45 @@ export class EventKind {
     return this.versions.upgrade(stored, metadata, (input) => ({ input, output: validate(this.schema, input) }));
   }
 
-  /**
-   * Recognizes a draft, or the JSON of a typed event, that another version of this definition created. The version in
-   * any other input is taken to be copied from an unrelated event, and says nothing about the data.
-   */
-  private metadataOfOtherVersion(input: Input, field: string): Metadata | undefined {
-    const version = this.versionOfCopy(input);
-    if (version === undefined || version === this.versions.current) return undefined;
+  /** Data has the current version, unless a draft or the JSON of a typed event declares another one. */
+  private versioned(input: Input, field: string): VersionedData {
     const { metadata = {} } = input;
-    return isMetadata(metadata) ? withDataVersion(mapOf(metadata), version, field) : undefined;
+    if (!isMetadata(metadata)) return this.stored(input, field);
+    const declared = this.declaredVersionOf(input);
+    const version = declared ?? this.suggestedVersionOf(input, metadata);
+    if (version === undefined || version === this.versions.current) return this.stored(input, field);
+    const asGiven = (): VersionedData =>
+      this.storedAsGiven(input, withDataVersion(mapOf(metadata), version, field) ?? new Map(), field);
+    if (declared !== undefined) return asGiven();
+    const [current, other] = [unlessInvalid(() => this.stored(input, field)), unlessInvalid(asGiven)];
+    if (current === undefined) return other ?? this.stored(input, field);
+    const isNewer = Number(version) > this.versions.current;
+    if (isNewer ? input.data !== undefined : other && !isDeepStrictEqual(other.output, current.output))
+      warnWithCode(
+        'FLOTILLA_COPIED_VERSION',
+        `a ${this.template.text} event is stored as version ${this.versions.current}, but may be a draft of version ` +
+          `${version}; create new events with event(), and append stored drafts as whole JSON or with the untyped client`,
+      );
+    return current;
   }
 
-  private versionOfCopy({ template, type, timestamp, dataVersion, metadata }: Input): unknown {
-    if (timestamp instanceof Date) return undefined;
-    if (template !== undefined) return template === this.template.text ? dataVersion : undefined;
-    if (timestamp === null) return 1;
+  private declaredVersionOf({ template, timestamp, dataVersion }: Input): unknown {
+    const { current } = this.versions;
+    if (timestamp instanceof Date) return current;
+    if (template !== undefined) return template === this.template.text ? (dataVersion ?? current) : current;
+    return timestamp === null ? 1 : undefined;
+  }
+
+  /** A version in the metadata usually comes from another event, but a draft may have been stored field by field. */
+  private suggestedVersionOf({ type, data }: Input, metadata: NonNullable<Input['metadata']>): number | undefined {
     if (type === undefined || type !== this.type || metadata instanceof Map) return undefined;
-    // The default type suggests a draft that was stored field by field, or by 0.3.0.
-    if (isMetadata(metadata) && VERSION_KEY in metadata) return versionOf(mapOf(metadata));
-    if (this.versions.current > 1)
-      warnOnce(
-        `a ${this.template.text} event looks like a draft without a version, and is stored as version ` +
-          `${this.versions.current}; append drafts of version 1 with the untyped client, ` +
-          'and create new events with event()',
-      );
-    return undefined;
+    const draft = DRAFTS.of(data);
+    if (draft?.template === this.template.text) return draft.version;
+    return VERSION_KEY in metadata ? versionOf(mapOf(metadata)) : undefined;
   }
 
   /** Encodes the data of another version unchanged, after checking that this definition can read it. */
-  private storedAsGiven(input: EventInput, metadata: Metadata, field: string): Omit<StoredData, 'isStable'> {
+  private storedAsGiven(input: EventInput, metadata: Metadata, field: string): VersionedData {
     if (this.versions.isTooNew(metadata))
       throw invalidArgument(
         `${field}: it has version ${versionOf(metadata)}, and this program knows up to ${this.versions.current}; ` +
@@ -324,7 +348,7 @@ export class EventKind {
       const contentType = storedTypeOf(input);
       const data = input.data === undefined ? undefined : encodePayload(input.data, contentType);
       const stored = data && decodePayload(data, contentType);
-      return { data, output: this.versions.upgrade(stored, metadata, (each) => validate(this.schema, each)) };
+      return { data, metadata, output: this.dataOf(stored, metadata).output };
     } catch (error) {
       throw invalidPayload(`${field}.data`, error);
     }
@@ -343,26 +367,36 @@ export class EventKind {
     }
   }
 
-  private described(
-    input: EventInput,
-    metadata: EventInput['metadata'],
-    field: string,
-    dataOf: () => unknown,
-  ): EventInput {
-    const { tags: given } = input;
+  private derive(input: EventInput, data: unknown, field: string): { values: TagValues; tags: string[] } {
+    if (input.tags !== undefined) checkTexts(input.tags, `${field}.tags`);
+    const values = this.tagValuesOf(input.namespace, data);
+    return { values, tags: tagsOf(values, `${this.template.text}.tags`) };
+  }
+
+  private remember(draft: EventInput, passedTags: readonly string[], derivedTags: readonly string[]): void {
+    const { namespace, type } = draft;
+    const version = this.versions.current;
+    const original = { kind: this, template: this.template.text, version, namespace, type, passedTags, derivedTags };
+    DRAFTS.add(draft.data, original);
+    if (this.tags === undefined) return;
+    DRAFTS.add(draft.tags, original);
+    if (version > 1) DRAFTS.add(draft.metadata, original);
+  }
+
+  private described(input: EventInput, metadata: EventInput['metadata'], allTags: string[] | undefined): EventInput {
     const type = input.type ?? this.type;
-    let tags = given;
-    if (this.tags !== undefined) {
-      if (given !== undefined) checkTexts(given, `${field}.tags`);
-      const template = this.template.text;
-      const values = this.tagValuesOf(input.namespace, dataOf());
-      const derived = { template, tags: tagsOf(values, `${template}.tags`), names: Object.keys(values) };
-      const isCopy = 'timestamp' in input || 'template' in input || (type !== undefined && input.type === this.type);
-      tags = withDerivedTags(given ?? [], derived, isCopy);
-    }
+    const tags = allTags ? [...new Set(allTags)] : input.tags;
     const event = Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
     for (const key of ORIGIN_KEYS) if (key in event) Reflect.set(event, key, undefined);
     return event;
+  }
+}
+
+function unlessInvalid(encode: () => VersionedData): VersionedData | undefined {
+  try {
+    return encode();
+  } catch {
+    return undefined;
   }
 }
 

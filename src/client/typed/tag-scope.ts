@@ -5,7 +5,7 @@ import type { Model, NewEventsCheck } from '../aggregates/model.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { isNearParameter } from '../option-names.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce, warnWithCode } from '../warnings.js';
 import { nameOf } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
@@ -16,8 +16,9 @@ import { globOf } from './template-globs.js';
 export interface TagNames {
   readonly tags: readonly string[];
   /**
-   * The template parameters that also identify the aggregate, such as `tenant`. If omitted, each parameter that a call
-   * passes narrows the aggregate, except for the last one of a template, which is usually the id of another entity.
+   * The template parameters that also identify the aggregate, such as `['tenant']`, or `[]` if the tags alone do.
+   * If omitted, each parameter that a call passes narrows the aggregate, except for the last one of a template. That
+   * implicit narrowing is deprecated, and causes a warning.
    */
   readonly params?: readonly string[] | undefined;
 }
@@ -63,13 +64,17 @@ export class TagScope implements NewEventsCheck {
   queryOf(given: unknown): Pick<Model<unknown, unknown>, 'of' | 'checkedFilter'> {
     const tags = this.tags.map((name) => checkedTagOf(name, parameterValue(given, name), `params.${name}`));
     const isGiven = (name: string): boolean => name in (given as object);
+    const implicit = this.optional.filter(isGiven);
+    if (implicit.length > 0) this.checkImplicit(implicit, given as object);
     for (const name of this.ambiguous.filter(isGiven))
-      warnOnce(
+      warnWithCode(
+        'FLOTILLA_IGNORED_PARAMS',
         `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, although one was passed; ` +
-          `add params: ['${name}'] to its scope to narrow it, or params: [] to confirm`,
+          `to confirm that, add ${paramsText(implicit)} to its scope; ` +
+          `if you also list '${name}', its rule holds only within one {${name}}`,
       );
     for (const name of this.optional) if (!isGiven(name)) this.warnOfNearMiss(name, given as object);
-    const names = [...this.params, ...this.optional.filter(isGiven)];
+    const names = [...this.params, ...implicit];
     const globs = this.globsOf(Object.fromEntries(names.map((name) => [name, parameterValue(given, name)])));
     const checkedFilter = filterToProto({ anyOf: [{ globs, tags }] });
     // Without parameters, the queries of one definition differ only in their tags, which were checked above.
@@ -87,13 +92,31 @@ export class TagScope implements NewEventsCheck {
     if (tagged.length > 0) this.checkValues(tagged, filters);
   }
 
+  /** 0.3.0 ignored these parameters and 0.4.0 narrows by them, so a program may mean either. */
+  private checkImplicit(names: readonly string[], given: object): void {
+    const listed = names.map((name) => `{${name}}`).join(' and ');
+    const advice =
+      `add params: [] to its scope for a rule across every ${listed}, ` +
+      `or ${paramsText(names)} for a rule within one`;
+    const aggregate = `the aggregate of the tags ${this.tags.join(', ')}`;
+    // Ignoring a missing tenant would decide a command on the events of all tenants.
+    const missing = names.find((name) => Reflect.get(given, name) === undefined);
+    if (missing !== undefined) throw invalidArgument(`params.${missing}: is undefined in ${aggregate}; ${advice}`);
+    warnWithCode(
+      'FLOTILLA_IMPLICIT_PARAMS',
+      `${aggregate} over ${this.handled.kinds[0]?.template.text} covers only the ${listed} that was passed; ` +
+        `this implicit narrowing is deprecated: ${advice}`,
+    );
+  }
+
   /** Only a warning, because the key may be an unrelated property of the caller's object. */
   private warnOfNearMiss(name: string, given: object): void {
     for (const key of Object.keys(given))
       if (!this.keys.includes(key) && !this.handled.parameters.has(key) && isNearParameter(key, name))
-        warnOnce(
+        warnWithCode(
+          'FLOTILLA_IGNORED_PARAMS',
           `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, because the key "${key}" is ` +
-            `ignored; pass "${name}" to narrow it, or add params: [] to its scope to confirm`,
+            `ignored; add params: [] to its scope to confirm that, or ${paramsText([name])} for a rule within one`,
         );
   }
 
@@ -157,6 +180,10 @@ function rootsOf(templates: readonly string[], params: object): string[] {
     return last < 0 ? [] : [`${components.slice(0, last + 1).join('/')}/**`];
   });
   return roots.length > 0 ? roots : ['/**'];
+}
+
+function paramsText(names: readonly string[]): string {
+  return `params: [${names.map((name) => `'${name}'`).join(', ')}]`;
 }
 
 function normalized(tag: string): string {

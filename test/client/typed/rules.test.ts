@@ -53,10 +53,15 @@ test('warns of conditions and erasures that no defined event can match', async (
   assert.match(warnings.join(), /no definition derives the tag "eMail"/);
 });
 
-test('derives tags from the stored data only, and keeps those that the caller passed', () => {
+test('derives tags from the stored data only, and keeps those that the caller passed', (context) => {
+  const warnings = captureWarnings(context);
   const draft = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['vip'] });
-  for (const copy of [draft, structuredClone(draft), JSON.parse(JSON.stringify(draft))])
+  for (const copy of [draft, JSON.parse(JSON.stringify(draft))])
     assert.deepEqual(users.encode([{ ...copy, data: { email: 'bob' } }])[0]?.tags, ['vip', 'email:bob']);
+  // This clone equals a literal whose caller passes the tag.
+  const clone = { ...structuredClone(draft), data: { email: 'bob' } };
+  assert.deepEqual(users.encode([clone])[0]?.tags, ['vip', 'email:ann', 'email:bob']);
+  assert.match(warnings.join(), /stored without a "email" tag.*stored with a "email" tag/);
   const aliased = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['email:alias'] });
   assert.deepEqual(users.encode([aliased])[0]?.tags, ['email:alias', 'email:ann']);
 });
@@ -94,10 +99,11 @@ test("a tenant narrows an aggregate of tags, but another entity's id does not", 
     [4, 4, 1],
   );
   assert.throws(() => count(['tenant'], {}), /params.tenant/);
-  assert.throws(() => count(undefined, { tenant: undefined }), /params.tenant/);
+  assert.throws(() => count(undefined, { tenant: undefined }), /params.tenant.*params: \[\]/);
+  assert.match(String(warnings.shift()), /covers only the \{tenant\}.*params: \[\].*params: \['tenant'\]/);
   assert.equal(warnings.length, 0);
   assert.equal(await count(undefined, { tenant: 'a', id: 9 }), 2);
-  assert.match(warnings.splice(0).join(), /covers every \{id\}/);
+  assert.match(warnings.splice(0).join(), /covers every \{id\}.*to confirm that, add params: \['tenant'\]/);
   await count(undefined, { tenant: 'a', tenantId: 'b' });
   await count(undefined, { guest: 'a' });
   await count([], { tenantId: 'a' });

@@ -1,0 +1,130 @@
+/** Tests that the typed client stores what a caller passed, also if it resembles the copy of another event. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { z } from 'zod';
+import { defineEvents, type EventInput } from '../../../src/client/index.js';
+import { createTestCluster } from '../../../src/testing/index.js';
+
+const json = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
+const transfer = z.object({ from: z.string() });
+const tags = ({ data }: { data: { from: string } }) => ({ customer: data.from });
+const [ANN, BOB, EVE] = ['customer:ann', 'customer:bob', 'customer:eve'];
+let kinds = 0;
+
+function captureCodes(context: TestContext): string[] {
+  const codes: string[] = [];
+  context.mock.method(process, 'emitWarning', (_: string, { code }: { code: string }) => void codes.push(code));
+  return codes;
+}
+
+/** Each call defines another template, because a warning is emitted once per template. */
+function define(definition: object, version = 1, upcast: (old: never) => unknown = (old) => old) {
+  const type = `passed${++kinds}`;
+  const namespace = `/${type}` as '/passed';
+  const whole = { ...definition, version, upcast: new Array(version - 1).fill(upcast) };
+  const events = defineEvents({ [namespace]: whole } as unknown as { '/passed': { data: z.ZodUnknown } });
+  return {
+    events,
+    literal: { namespace, type },
+    draft: (data: unknown, options = {}) => events.event(namespace, {}, data, options),
+    tagsOf: (input: object) => [...(events.encode([input as never])[0]?.tags ?? [])].sort(),
+  };
+}
+
+for (const version of [1, 2]) {
+  test(`stores the tags that are passed to an event of version ${version}`, (context) => {
+    const codes = captureCodes(context);
+    const { draft, literal, tagsOf } = define({ data: transfer, tags }, version);
+    const order = define({ data: transfer, tags }, version).draft({ from: 'bob' });
+    const other = draft({ from: 'bob' });
+    const ann = () => ({ from: 'ann' });
+    const inputs = [
+      draft(ann(), { tags: order.tags }),
+      draft(ann(), { tags: other.tags }),
+      draft(ann(), { tags: [BOB], type: literal.type }),
+      json(draft(ann(), { tags: [BOB] })),
+      { ...draft(ann()), tags: [BOB] },
+      { ...draft(ann()), tags: order.tags },
+      { ...order, ...literal, data: ann() },
+      { namespace: literal.namespace, data: ann(), tags: other.tags },
+    ];
+    for (const [at, input] of inputs.entries()) assert.deepEqual(tagsOf(input), [ANN, BOB], `input ${at}`);
+    assert.deepEqual(codes, []);
+    assert.deepEqual(tagsOf({ ...literal, data: ann(), tags: [BOB] }), [ANN, BOB]);
+    assert.deepEqual(tagsOf({ ...draft(ann()), tags: other.tags }), [ANN, BOB]);
+    assert.deepEqual(codes, ['FLOTILLA_COPIED_TAGS']);
+  });
+
+  test(`a changed copy of version ${version} loses only the tags of its earlier data`, async (context) => {
+    await using nodes = await createTestCluster();
+    const codes = captureCodes(context);
+    const { draft, events, tagsOf } = define({ data: transfer, tags }, version);
+    const store = nodes.client.typed(events);
+    const original = draft({ from: 'ann' }, { tags: [BOB] });
+    for (const each of [original, await store.get((await store.produce(original)).id)]) {
+      assert.deepEqual(tagsOf({ ...each }), [ANN, BOB]);
+      assert.deepEqual(tagsOf({ ...each, data: { from: 'eve' } }), [BOB, EVE]);
+      assert.deepEqual(tagsOf({ ...each, tags: [EVE] }), [ANN, EVE]);
+    }
+    Object.assign(original.data as object, { from: 'eve' });
+    assert.deepEqual(tagsOf(original), [BOB, EVE]);
+    assert.deepEqual(codes, []);
+    assert.deepEqual(tagsOf({ ...json(draft({ from: 'ann' })), data: { from: 'eve' } }), [EVE]);
+    assert.deepEqual(codes, ['FLOTILLA_COPIED_TAGS']);
+  });
+}
+
+test("a draft keeps its version if it is given another event's metadata", (context) => {
+  const codes = captureCodes(context);
+  const { draft, events } = define({ data: transfer.optional() });
+  for (const more of [{}, { 'flotilla-compatible-since': '1' }])
+    for (const data of [{ from: 'ann' }, undefined]) {
+      const metadata = { user: 'u7', 'flotilla-version': '2', ...more } as EventInput['metadata'];
+      assert.deepEqual(events.encode([{ ...draft(data), metadata }])[0]?.metadata, new Map([['user', 'u7']]));
+    }
+  assert.deepEqual(codes, []);
+});
+
+test("a literal is not upcast because it has another event's metadata", async (context) => {
+  await using nodes = await createTestCluster();
+  const codes = captureCodes(context);
+  const toCents = (old: { amount: number | string }) => ({ amount: Number(old.amount) * 100 });
+  const { events, literal } = define({ data: z.object({ amount: z.number() }) }, 3, toCents);
+  const store = nodes.client.typed(events);
+  const read = async (amount: unknown, more = {}) => {
+    const { id } = await store.produce({
+      ...literal,
+      data: { amount },
+      metadata: { 'flotilla-version': '2' },
+      ...more,
+    });
+    return ((await store.get(id)).data as { amount: number }).amount;
+  };
+  assert.equal(await read(5, { type: undefined }), 5);
+  assert.equal(await read(5, { template: literal.namespace, dataVersion: 2 }), 500);
+  assert.equal(await read('5'), 500, 'only the earlier version accepts this data');
+  assert.equal(await read(0), 0, 'both versions agree');
+  assert.deepEqual(codes, []);
+  assert.equal(await read(5), 5);
+  assert.deepEqual(codes, ['FLOTILLA_COPIED_VERSION']);
+});
+
+test('warns if a parameter that the scope does not name narrows a rule', async (context) => {
+  await using nodes = await createTestCluster();
+  const codes = captureCodes(context);
+  const Enrolled = '/courses/{course}/students/{student}/enrolled';
+  const school = defineEvents({ [Enrolled]: { tags: ({ params }) => ({ student: params.student }) } });
+  const enrol = async (student: string, params?: string[]) => {
+    const rules = { initial: () => 0, evolve: { [Enrolled]: (count: number) => count + 1 } };
+    const Courses = school.aggregate({ tags: ['student'], params }, rules);
+    let admitted = 0;
+    for (let course = 0; course < 5; course++) {
+      const key = { course, student };
+      const courses = nodes.client.typed(school).aggregate(Courses, key);
+      if (await courses.change((count) => (count < 2 ? [school.event(Enrolled, key)] : []))) admitted++;
+    }
+    return admitted;
+  };
+  assert.deepEqual([await enrol('ann', []), await enrol('bob', ['course']), codes], [2, 5, []]);
+  assert.deepEqual([await enrol('eve'), codes], [5, ['FLOTILLA_IMPLICIT_PARAMS']]);
+});
