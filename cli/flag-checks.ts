@@ -105,10 +105,25 @@ function reportIgnoredVariable(command: Command, option: Option, name: string): 
   if (option.name() === 'version' || (option.name() === 'yes' && isAlias(option))) return;
   const when = variableUse(command, option.name()) === 'never' ? '' : ' if a flag names a change';
   const problem = `${variable} does not apply to "flotilla ${name}"${when}; use ${option.long}`;
-  // The variable may be meant for `salvage` or for this command, and a wrong guess would erase the wrong copy.
-  if (name === 'erase' && option.name() === 'backup')
-    new Settings(command).fail(`${problem}, or unset it to erase from the cluster`);
+  const settings = new Settings(command);
+  const effect = unsafeDefault(settings, name, option.name());
+  if (effect !== undefined) settings.fail(`${problem}, or unset it to ${effect}`);
   warn(problem);
+}
+
+/**
+ * What a command does without an option, if a warning would come too late. The variable may be meant for another
+ * command, or for this one, since 0.3.0 read it. Neither applying nor ignoring it is then safe.
+ */
+function unsafeDefault(settings: Settings, name: string, option: string): string | undefined {
+  // A restore without the file brings erased events back.
+  if (name === 'erasures export' && option === 'output') return 'print the list';
+  if (name !== 'erase') return undefined;
+  if (option === 'backup') return 'erase from the cluster';
+  // Globs and subtrees add to each other. Every other term narrows the selection.
+  const hasNamespaces = settings.isFlagGiven('namespace') || settings.isFlagGiven('subtree');
+  const narrowing = ['tag', 'type', 'id', ...(hasNamespaces ? [] : ['namespace', 'subtree'])];
+  return narrowing.includes(option) && !settings.flag('dry-run') ? 'erase everything that the flags select' : undefined;
 }
 
 const variablesOf = (command: Command): string[] => [

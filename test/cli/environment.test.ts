@@ -40,8 +40,9 @@ async function withVariable(context: TestContext, name: string, args: string, op
 test('an option that has not opted in ignores its variable, with a warning', async (context) => {
   for (const [name, args, options] of [
     ['consume', '', 'added-later start glob'],
-    ['erase', '', 'namespace tag type id'],
-    ['erasures export', '', 'output'],
+    ['erase', '--dry-run', 'namespace subtree tag type id'],
+    ['erase', '--subtree /a --yes', 'namespace max-events'],
+    ['erase', '-n /a --yes', 'subtree'],
     ['import', 'file', 'tag any-of type where'],
     ['produce', '', 'tag type json'],
     ['export', '', 'limit'],
@@ -50,6 +51,8 @@ test('an option that has not opted in ignores its variable, with a warning', asy
     ['group list', '', 'after'],
     ['projection list', '', 'limit after'],
     ['projection rebuild', 'p', 'namespace tag'],
+    ['projection seek', 'p 1.1', 'exclude type any-of where ignore-case'],
+    ['stream set', '--max-bytes 1GiB', 'max-age'],
     ['group set', 'g --max-deliveries 3', 'namespace tag'],
     ['webhook set', 'w --timeout 3s', 'namespace where'],
     ['stream set', '--no-dead-letter', 'max-events max-bytes max-age'],
@@ -66,7 +69,9 @@ test('released variables apply without a warning, and so does a flag that overri
     ['consume', '', 'host stream json limit namespace tag'],
     ['erase', '', 'dry-run yes reason json'],
     ['erase', '--tag a', 'tag'],
+    ['erase', '--glob /a', 'namespace'],
     ['erase', '--backup a', 'backup'],
+    ['erasures export', '-o a', 'output'],
     ['import', 'file', 'namespace dry-run'],
     ['group parked drop', 'g', 'glob limit dry-run'],
     ['key create', 'k', 'namespace on'],
@@ -83,6 +88,24 @@ test('released variables apply without a warning, and so does a flag that overri
 test('erase does not guess whether a variable selects a backup instead of the cluster', async (context) => {
   const expected = { exitCode: 2, message: /FLOTILLA_CLIENT_BACKUP.*use --backup, or unset/ };
   await assert.rejects(withVariable(context, 'erase', '--tag a --yes', 'backup'), expected);
+});
+
+test('erase refuses to ignore a variable that would narrow it', async (context) => {
+  for (const [args, options] of [
+    ['-n /orders/** --yes', 'tag type id'],
+    ['--tag a', 'namespace subtree'],
+    ['--type a --backup b --yes', 'namespace tag'],
+  ] as const)
+    for (const option of options.split(' ')) {
+      const expected = { exitCode: 2, message: new RegExp(`use --${option}, or unset`) };
+      await assert.rejects(withVariable(context, 'erase', args, option), expected);
+      await withVariable(context, 'erase', args, option, '');
+    }
+});
+
+test('an export of erasures does not succeed without the file that a variable names', async (context) => {
+  const expected = { exitCode: 2, message: /FLOTILLA_CLIENT_OUTPUT.*use --output, or unset/ };
+  await assert.rejects(withVariable(context, 'erasures export', '', 'output'), expected);
 });
 
 test('a destructive command does not run for real if the environment asks for a dry run', async (context) => {

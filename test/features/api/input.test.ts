@@ -161,7 +161,7 @@ test('an aggregate reports that retention has removed events', async (context) =
   assert.match(String(warnings), /retention/);
 });
 
-test('filter variables for consume change neither an erasure nor an import', async () => {
+test('filter variables for consume stop an erasure, and do not change an import', async () => {
   for (const name of ['customers', 'imported']) await client.createStream(name);
   const customers = cluster.client({ stream: 'customers' });
   for (const namespace of ['/orders/7', '/profiles/7', '/orders/8'])
@@ -170,11 +170,12 @@ test('filter variables for consume change neither an erasure nor an import', asy
   const stdin = (await cli('export --stream customers')).stdout;
   const imported = await cli('import - --stream imported', { stdin, env: { FLOTILLA_CLIENT_TAG: 'customer:7' } });
   const env = { FLOTILLA_CLIENT_NAMESPACE: '/orders/**' };
-  const erased = await cli('erase --stream customers --tag customer:7 --yes', { env });
+  const erased = await runCli(argsOf('erase --stream customers --tag customer:7 --yes'), { env });
   const { code } = await runCli(argsOf('erase --stream customers --yes'), { env });
   const left = (await Readable.from(customers.read()).toArray()).map(({ namespace }: Event) => namespace);
   const { events } = await cluster.client({ stream: 'imported' }).stream();
-  assert.deepEqual({ events, left, code }, { events: 3, left: ['/orders/8'], code: 2 });
+  assert.deepEqual([events, erased.code, code], [3, 2, 2]);
+  assert.deepEqual(left, ['/orders/7', '/profiles/7', '/orders/8']);
   assert.match(imported.stderr, /FLOTILLA_CLIENT_TAG does not apply/);
   assert.match(erased.stderr, /FLOTILLA_CLIENT_NAMESPACE does not apply/);
 });
