@@ -84,10 +84,10 @@ export interface ChangeOptions extends CallOptions {
 /** The credentials, scope and lifetime of a new token. */
 export interface TokenOptions extends CallOptions {
   /** The user to log in. If omitted, the token derives from this client's API key or token. */
-  readonly user?: string | undefined;
+  readonly user?: string;
   readonly password?: string | undefined;
   /** A subset of the owner's permissions. Omit the key for all of them; `undefined` is refused. */
-  readonly permissions?: readonly Grant[] | undefined;
+  readonly permissions?: readonly Grant[];
   /** Default: the node's `--max-token-age`, which defaults to one day. */
   readonly lifetimeMs?: number | undefined;
 }

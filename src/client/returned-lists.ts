@@ -1,6 +1,6 @@
 /*
  * In a filter or permission that the client returns, an empty list means "all". A program may pass such a list back,
- * whereas an empty list that it computed is refused.
+ * whereas an empty list that it computed causes a warning in a filter, and is refused in a permission.
  */
 const returned = new WeakSet<object>();
 

@@ -1,6 +1,6 @@
 /*
  * Converts the queries that programs and JSON documents supply. Protocol Buffers cannot tell an empty list from an
- * omitted one, so empty lists must be refused here, before they would silently match everything.
+ * omitted one, so empty lists must be detected here, before they would silently match everything.
  */
 import { invalidArgument } from '../base/index.js';
 import type { QueryItem, QueryTerms } from './query.js';
@@ -47,18 +47,21 @@ export function requiredTextsFrom(value: unknown, field: string): string[] {
 }
 
 /**
- * Rejects an empty list of globs or types in a filter or condition. `fields` names the two in errors. A filter that has
- * every key is accepted, because the API returns stored filters in that form.
+ * The warning about an empty list of globs or types in a filter or condition, which `fields` names. Such a list cannot
+ * be refused, because programs of 0.3.0 use it for "all". A filter that has every key causes no warning, because the
+ * API returns stored filters in that form.
  */
-export function checkInclusions(
+export function emptyTermWarning(
   terms: { readonly [Key in keyof QueryTerms | 'where']?: unknown },
-  fields: Readonly<Record<'globs' | 'types', string>>,
-): void {
+  fields: Readonly<Record<'globs' | 'types', string>> = { globs: 'globs', types: 'types' },
+): string | undefined {
   const { globs, types, exclude, where, ignoreCase, subtrees, templates } = terms;
-  if (globs && types && exclude && where && ignoreCase !== undefined) return;
+  if (globs && types && exclude && where && ignoreCase !== undefined) return undefined;
+  const isEmpty = (list: unknown): boolean => Array.isArray(list) && list.length === 0;
   // Subtrees and templates are alternatives to globs, so they still restrict the namespaces.
-  if (globs !== undefined && (subtrees ?? templates) === undefined) requiredTextsFrom(globs, fields.globs);
-  if (types !== undefined) requiredTextsFrom(types, fields.types);
+  if (isEmpty(globs) && (subtrees ?? templates) === undefined)
+    return `${fields.globs}: an empty list selects all namespaces; omit the key or use /**/* if you mean that`;
+  return isEmpty(types) ? `${fields.types}: an empty list selects all types; omit the key if you mean that` : undefined;
 }
 
 /** Copies an array of strings, so that the caller cannot change it later. */

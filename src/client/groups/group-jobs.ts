@@ -6,6 +6,7 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
+import { warnWithCode } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -81,7 +82,14 @@ export async function changeJobs(
 ): Promise<number> {
   const signal = signalOf(selection, checkSelection);
   const { ids = [] } = selection;
-  if ('ids' in selection) checkRestriction(selection.ids, 'ids');
+  if ('ids' in selection) {
+    if (selection.ids !== undefined || method === 'parkJobs') checkRestriction(selection.ids, 'ids');
+    else
+      warnWithCode(
+        'FLOTILLA_EMPTY_SELECTION',
+        'ids: is undefined, so all jobs are retried; omit the key if you mean that',
+      );
+  }
   for (const [at, id] of ids.entries()) parseEventId(id, `ids[${at}]`);
   const request = { stream: context.stream, name, ids: [...ids] };
   return (await callWithRetry(context, GROUP, method, request, { signal })).count;

@@ -9,7 +9,7 @@ import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce, warnWithCode } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -24,6 +24,8 @@ export interface ParkedOptions {
 }
 
 export interface UnparkOptions extends ParkedOptions {
+  /** One or more globs. Omit the key to select all parked events; a drop refuses `undefined`. */
+  readonly glob?: string | readonly string[];
   /** Only count the matching events. */
   readonly dryRun?: boolean | undefined;
 }
@@ -70,11 +72,18 @@ export async function unpark(
   context: ClientContext,
   group: string,
   method: 'replayParked' | 'dropParked',
-  options: UnparkOptions,
+  options: ParkedOptions & Pick<UnparkOptions, 'dryRun'>,
 ): Promise<number> {
   checkUnparkOptions(options, 'options', context.stream);
-  if ('glob' in options) orSingle(checkRestriction)(options.glob, 'glob');
-  for (const [key, value] of Object.entries(options)) if (UNSUPPORTED_TERM.test(key)) requireValue(value, key);
+  for (const key of ['glob', ...Object.keys(options).filter((each) => UNSUPPORTED_TERM.test(each))]) {
+    if (!(key in options) || Reflect.get(options, key) !== undefined) continue;
+    if (method === 'dropParked') requireValue(undefined, key);
+    warnWithCode(
+      'FLOTILLA_EMPTY_SELECTION',
+      `${key}: is undefined, so it does not limit the replay; omit the key if you mean that`,
+    );
+  }
+  if (options.glob !== undefined) orSingle(checkRestriction)(options.glob, 'glob');
   // A computed limit can reach 0. It cannot be refused, because released programs use it for "no limit".
   if (options.limit === 0) warnOnce('limit: 0 selects all matching parked events; omit the limit if you mean that');
   const { dryRun = false, signal } = options;

@@ -1,10 +1,10 @@
 import { invalidArgument } from '../../base/index.js';
-import { checkInclusions, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
+import { emptyTermWarning, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
 import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { markReturned, wasReturned } from '../returned-lists.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce, warnWithCode } from '../warnings.js';
 
 /**
  * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query
@@ -109,11 +109,13 @@ function termsOf(options: FilterOptions): proto.Filter {
   if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
   const globs = textsOf(glob, 'glob');
   const isDoubtful = (list: unknown): boolean => Array.isArray(list) && list.length === 0 && !wasReturned(list);
-  if (isDoubtful(glob) || isDoubtful(type))
-    checkInclusions(
+  if (isDoubtful(glob) || isDoubtful(type)) {
+    const warning = emptyTermWarning(
       { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
       { globs: 'glob', types: 'type' },
     );
+    if (warning !== undefined) warnWithCode('FLOTILLA_EMPTY_SELECTION', warning);
+  }
   return filterToProto({
     globs,
     subtrees: optionalTextsOf(subtree, 'subtree'),

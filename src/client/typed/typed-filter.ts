@@ -9,17 +9,22 @@ import type { TypedQuery } from './typed-query.js';
 
 /**
  * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events
- * are selected. Tags may be given by name.
+ * are selected. Tags may be given by name. `Unset` is `never` if the call refuses undefined terms.
  */
-export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends boolean, Glob extends string> = Omit<
+export type TypedFilter<
   Options,
-  'glob' | 'tags' | 'anyOf'
-> & {
-  readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | undefined;
+  Schemas extends EventSchemas,
+  IsStrict extends boolean,
+  Glob extends string,
+  Unset = undefined,
+> = Omit<Options, 'glob' | 'tags' | 'anyOf'> & {
+  readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | Unset;
 } & ('tags' extends keyof Options
-    ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | undefined }
+    ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | Unset }
     : unknown) &
-  ('anyOf' extends keyof Options ? Pick<TypedQuery<TagNameOf<Schemas, IsStrict>>, 'anyOf'> : unknown);
+  ('anyOf' extends keyof Options
+    ? { readonly anyOf?: NonNullable<TypedQuery<TagNameOf<Schemas, IsStrict>>['anyOf']> | Unset }
+    : unknown);
 
 export interface Selection<Options> {
   readonly options: Options;

@@ -3,6 +3,7 @@ import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } fro
 import {
   type ConditionTerms,
   checkIdempotencyKey,
+  emptyTermWarning,
   excerpt,
   formatEventId,
   type ProducerStamp,
@@ -19,10 +20,10 @@ import {
   type Receipt,
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
-import { ANY_OF, checkIncluded, SUBTREES, TAGS } from '../openapi/query-schemas.js';
+import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
-import { checkValue, type Schema } from '../openapi/schema.js';
+import { checkValue, type Schema, type Warn } from '../openapi/schema.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
@@ -47,9 +48,7 @@ export const CONDITION = {
     after: { type: 'string', description: 'check only events after this one' },
   },
   // Programs that mirror the gRPC message send both lists. A wider condition can only fail more often, and visibly.
-  checkTogether: (terms, field) => {
-    if (!('globs' in terms && 'types' in terms)) checkIncluded(terms, field);
-  },
+  warningOf: (terms) => ('globs' in terms && 'types' in terms ? undefined : emptyTermWarning(terms)),
 } as const satisfies Schema;
 
 export interface AppendQuery {
@@ -63,7 +62,7 @@ export async function append(
   request: Request,
   query: AppendQuery,
 ): Promise<TypedResponse<Json<typeof RECEIPT>> | Json<typeof PUBLISHED>> {
-  const conditions = conditionsIn(request.headers);
+  const conditions = conditionsIn(request.headers, request.warn);
   const key = request.headers['idempotency-key'];
   if (query.atomic === false) {
     if (conditions.length > 0 || key !== undefined || isCloudEvent(request.headers))
@@ -138,7 +137,7 @@ export function receiptToJson(receipt: Receipt): Json<typeof RECEIPT> {
 }
 
 /** Parses the `Append-Condition` header. It is sent once per condition, and Node.js joins the values with commas. */
-export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
+export function conditionsIn(headers: IncomingHttpHeaders, warn?: Warn): ConditionTerms[] {
   const text = headers['append-condition'];
   if (text === undefined) return [];
   if (text === '') throw invalidArgument('append-condition: is empty; omit it to append without a condition');
@@ -153,7 +152,7 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   }
   const repeated = repeatedKey(list);
   if (repeated !== undefined) throw invalidArgument(`append-condition: duplicate key ${excerpt(repeated)}`);
-  return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition').map(
+  return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition', warn).map(
     ({ glob = [], globs = [], subtree, after, ...terms }, at) => ({
       globs: [...glob, ...globs],
       ...terms,

@@ -1,4 +1,4 @@
-import { checkInclusions, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
+import { queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
 import type { Schema } from './schema.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
@@ -18,8 +18,3 @@ export const ANY_OF = {
   },
   parse: queryItemsFrom,
 } as const satisfies Schema;
-
-/** Rejects an empty list of globs or types in a filter or condition. */
-export function checkIncluded(terms: Readonly<Record<string, unknown>>, field: string): void {
-  checkInclusions(terms, { globs: `${field}.globs`, types: `${field}.types` });
-}

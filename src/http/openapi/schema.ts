@@ -23,7 +23,12 @@ export interface Schema {
   readonly parse?: (value: unknown, field: string) => unknown;
   /** Checks how the keys of an object combine, after each has been validated. */
   readonly checkTogether?: (value: Readonly<Record<string, unknown>>, field: string) => void;
+  /** Describes a valid object that is probably a mistake. */
+  readonly warningOf?: (value: Readonly<Record<string, unknown>>) => string | undefined;
 }
+
+/** Reports a warning, which must not quote the request, because each text is remembered. */
+export type Warn = (warning: string | undefined) => void;
 
 interface TypeOf {
   readonly string: string;
@@ -55,15 +60,15 @@ type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]
 export type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
 
 /** Validates a value against a schema. Throws INVALID_ARGUMENT with the path of the invalid part under `field`. */
-export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
-  return check(schema, value, field) as ValueOf<S>;
+export function checkValue<S extends Schema>(schema: S, value: unknown, field: string, warn?: Warn): ValueOf<S> {
+  return check(schema, value, field, warn) as ValueOf<S>;
 }
 
 /**
  * Returns the value with enum strings normalized to their declared case. Arrays and objects are updated in place. The
  * recursion depth is limited by the schema, however deeply the value is nested.
  */
-function check(schema: Schema, value: unknown, field: string): unknown {
+function check(schema: Schema, value: unknown, field: string, warn?: Warn): unknown {
   if (schema.parse !== undefined) return schema.parse(value, field);
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
@@ -75,8 +80,8 @@ function check(schema: Schema, value: unknown, field: string): unknown {
   }
   if (typeof value === 'number') checkRange(schema, value, field);
   else if (Array.isArray(value) && schema.items !== undefined)
-    for (const [at, item] of value.entries()) value[at] = check(schema.items, item, `${field}[${at}]`);
-  else if (isObject(value)) checkKeys(schema, value, field);
+    for (const [at, item] of value.entries()) value[at] = check(schema.items, item, `${field}[${at}]`, warn);
+  else if (isObject(value)) checkKeys(schema, value, field, warn);
   return word ?? value;
 }
 
@@ -85,7 +90,7 @@ function checkRange({ minimum = -Infinity, maximum = Infinity }: Schema, value: 
     throw invalidArgument(`${field}: ${value} is not a whole number from ${minimum} to ${maximum}`);
 }
 
-function checkKeys(schema: Schema, value: Record<string, unknown>, field: string): void {
+function checkKeys(schema: Schema, value: Record<string, unknown>, field: string, warn?: Warn): void {
   const { properties, required = [], additionalProperties } = schema;
   if (properties === undefined && additionalProperties === undefined) return;
   const missing = required.find((key) => !Object.hasOwn(value, key));
@@ -96,9 +101,10 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
       throw invalidArgument(
         `${field}: ${excerpt(key)} is unknown; valid keys: ${Object.keys(properties ?? {}).join(', ')}`,
       );
-    value[key] = check(known, item, fieldPath(field, key));
+    value[key] = check(known, item, fieldPath(field, key), warn);
   }
   schema.checkTogether?.(value, field);
+  warn?.(schema.warningOf?.(value));
 }
 
 function fieldPath(field: string, key: string): string {

@@ -1,5 +1,5 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
-import { formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
+import { emptyTermWarning, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
 import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
@@ -7,7 +7,7 @@ import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
-import { ANY_OF, checkIncluded, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
+import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
@@ -34,7 +34,7 @@ export const FILTER = {
     where: TEXTS,
     ignoreCase: { type: 'boolean' },
   },
-  checkTogether: checkIncluded,
+  warningOf: emptyTermWarning,
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.js';
 import type { OPERATIONS } from '../../operations/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import type { Parameters, Schema } from '../openapi/schema.js';
+import type { Parameters, Schema, Warn } from '../openapi/schema.js';
 import type { RequestBody } from '../server/request-body.js';
 import type { JsonSocket } from '../websocket/json-socket.js';
 
@@ -32,6 +32,8 @@ export interface Request<Name extends string = string> {
   readonly upgrade: Upgrade | undefined;
   /** A lower bound on the monotonic time at which the request was sent. */
   readonly sentAfterMs: number;
+  /** Writes to the log, and to the `Warning` header unless the response has started. */
+  readonly warn: Warn;
 }
 
 export interface Send {

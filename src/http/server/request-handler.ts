@@ -154,10 +154,11 @@ export class RequestHandler {
       this.fail(error, reply, route.path);
       return;
     }
-    this.warn(cloudEventWarning(headers), response);
+    const warn: Request['warn'] = (warning) => this.warn(warning, response);
+    warn(cloudEventWarning(headers));
     const { signal } = reply;
-    const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices });
-    const parts = { headers, address, body, signal, sentAfterMs, ...decoded };
+    const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices, warn });
+    const parts = { warn, headers, address, body, signal, sentAfterMs, ...decoded };
     if (route.operation === undefined)
       await this.options.connections.probe(socket, () =>
         this.run(route, { ...parts, caller: UNAUTHENTICATED_CALLER, upgrade: undefined }, reply),
@@ -169,7 +170,8 @@ export class RequestHandler {
   /** Also logs each warning once, because few senders look at the headers of a successful response. */
   private warn(warning: string | undefined, response: ServerResponse): void {
     if (warning === undefined) return;
-    response.setHeader('Warning', `299 - "${warning}"`);
+    const earlier = [response.getHeader('Warning') ?? []].flat().map(String);
+    if (!response.headersSent) response.setHeader('Warning', [...new Set([...earlier, `299 - "${warning}"`])]);
     if (!this.loggedWarnings.has(warning)) this.options.logger.warn({ peer: response.socket?.remoteAddress }, warning);
     this.loggedWarnings.add(warning);
   }

@@ -6,13 +6,13 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
-import { checkInclusions } from '../../event/index.js';
+import { emptyTermWarning } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
-import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
+import { checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
 import { ANSWERS, settlementOf } from '../routes/deliveries.js';
 import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
@@ -39,8 +39,8 @@ export const MESSAGES = {
       credit: COUNT,
     },
     required: ['id'],
-    checkTogether: ({ glob, type, ...terms }) =>
-      checkInclusions({ globs: glob, types: type, ...terms }, { globs: 'glob', types: 'type' }),
+    warningOf: ({ glob, type, ...terms }) =>
+      emptyTermWarning({ globs: glob, types: type, ...terms }, { globs: 'glob', types: 'type' }),
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
   publish: {
@@ -69,6 +69,7 @@ export interface SocketSessionOptions {
   readonly authenticate: (credential: string) => Caller;
   /** Reports the outcome of each call, by its gRPC method name. */
   readonly onAnswered: (call: CallName, code: ErrorCode | 'OK') => void;
+  readonly warn: Warn;
 }
 
 /** Publishes to and subscribes to a stream over one WebSocket. Messages are handled sequentially. */
@@ -120,7 +121,7 @@ export class SocketSession {
 
   private async handleMessage(op: unknown, message: unknown, text: string): Promise<void> {
     const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
-      checkValue(MESSAGES[name], message, name) as Message<Op>;
+      checkValue(MESSAGES[name], message, name, this.options.warn) as Message<Op>;
     if (op === 'authenticate') {
       const { credential } = check(op);
       this.caller = await this.audited('EventService/Socket', async () => this.options.authenticate(credential));

@@ -6,13 +6,14 @@ import { WebSocket } from 'ws';
 import { defineEvents } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
 const EMPTY = { code: 'INVALID_ARGUMENT', message: /must not be empty/ };
 
 test(
   'an empty list of things to include',
-  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] }, async (cluster, context) => {
     const client = cluster.client();
     const typed = client.typed(defineEvents({ '/a': v.any() }));
     const base = `127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default`;
@@ -20,12 +21,12 @@ test(
     const post = async (path: string, body: object, extra = {}) => {
       const headers = { 'content-type': 'application/json', ...extra };
       const response = await fetch(`http://${base}/${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
-      return JSON.parse(await response.text());
+      return { ...JSON.parse(await response.text()), ok: response.ok, warning: response.headers.get('warning') };
     };
     await client.produce({ namespace: '/a', data: {} });
     await client.group('all').create();
 
-    await context.test('is refused by both clients', async () => {
+    await context.test('of types, tags, subtrees or templates is refused by both clients', async () => {
       const calls: ((filter: object) => unknown)[] = [
         (filter) => toArray(client.read(filter)),
         (filter) => toArray(typed.read(filter)),
@@ -39,43 +40,94 @@ test(
         (filter) => client.webhook('w').create({ url, ...filter }),
       ];
       for (const call of calls)
-        for (const key of ['glob', 'type', 'types', 'tags', 'subtree', 'templates'])
+        for (const key of ['types', 'tags', 'subtree', 'templates'])
           await assert.rejects(async () => call({ [key]: [] }), EMPTY, `${key} in ${call}`);
-      await assert.rejects(toArray(client.scheduled({ glob: [] })), EMPTY);
-      await assert.rejects(toArray(client.group('all').parked({ glob: [] })), EMPTY);
-      assert.throws(() => client.aggregate({ glob: [], tags: ['t'] }, 0, () => 0), EMPTY);
     });
 
-    await context.test('is refused over HTTP and WebSocket', async (inner) => {
-      for (const filter of [{ globs: [] }, { types: [] }]) {
-        const problems = [
-          await post('channels', { name: 'c', filter }),
-          await post('groups', { name: 'g', settings: { filter } }),
-          await post('webhooks', { name: 'w', settings: { url, filter } }),
-          await post('projections/p/rebuild', { filter }),
-          await post('events', { namespace: '/b' }, { 'append-condition': JSON.stringify({ tags: ['t'], ...filter }) }),
-        ];
-        for (const { detail } of problems) assert.match(String(detail), EMPTY.message);
-      }
-      const socket = new WebSocket(`ws://${base}/socket`);
-      inner.after(() => socket.close());
-      await once(socket, 'open');
+    await context.test('restricts nothing as glob or type, with a warning', async (inner) => {
+      const warnings = captureWarnings(inner);
       for (const key of ['glob', 'type']) {
+        assert.equal((await toArray(client.read({ [key]: [] }))).length, 1);
+        assert.equal((await toArray(typed.read({ [key]: [] }))).length, 1);
+        await client.group(key, { [key]: [] }).create();
+        assert.match(String(warnings), new RegExp(`${key}: an empty list`));
+      }
+      assert.deepEqual(await toArray(client.scheduled({ glob: [] })), []);
+      assert.deepEqual(await toArray(client.group('all').parked({ glob: [] })), []);
+    });
+
+    await context.test('restricts nothing over HTTP and WebSocket, with a warning', async (inner) => {
+      await client.projection('p').create();
+      for (const [name, filter] of Object.entries({ wide: { globs: [] }, narrow: { globs: ['/a'], types: [] } })) {
+        const responses = [
+          await post('channels', { name, filter }),
+          await post('groups', { name, settings: { filter } }),
+          await post('webhooks', { name: `${name}-hook`, fromNow: true, settings: { url, filter } }),
+          await post('projections/p/rebuild', { filter }),
+        ];
+        for (const { ok, warning, detail } of responses) {
+          assert.ok(ok, detail);
+          assert.match(warning, /an empty list/);
+        }
+        assert.deepEqual((await client.group(name).info()).glob, filter.globs);
+        assert.match((await post('erasures', { filter: { tags: ['t'], ...filter } })).detail, EMPTY.message);
+      }
+      const append = () =>
+        post('events', { namespace: '/b', tags: ['t'] }, { 'append-condition': '{"tags":["t"],"types":[]}' });
+      assert.match((await append()).warning, /an empty list/);
+      assert.equal((await append()).code, 'CONDITION_FAILED');
+      for (const key of ['glob', 'type']) {
+        const socket = new WebSocket(`ws://${base}/socket`);
+        inner.after(() => socket.close());
+        await once(socket, 'open');
         socket.send(JSON.stringify({ op: 'subscribe', id: key, [key]: [] }));
-        assert.match(String((await once(socket, 'message'))[0]), EMPTY.message);
+        assert.equal(JSON.parse(String((await once(socket, 'message'))[0])).op, 'subscribed');
       }
     });
 
-    await context.test('is refused, like an undefined one, by calls that change parked events or jobs', async () => {
+    await context.test('is refused by calls that change parked events or jobs', async () => {
       const group = client.group('all');
-      for (const none of [undefined, []]) {
-        await assert.rejects(group.dropParked({ glob: none }), { code: EMPTY.code });
-        await assert.rejects(group.replayParked({ glob: none }), { code: EMPTY.code });
-        await assert.rejects(group.dropParked({ ids: none } as object), { code: EMPTY.code });
-        await assert.rejects(group.retryNow({ ids: none }), { code: EMPTY.code });
-      }
+      await assert.rejects(group.dropParked({ glob: [] }), EMPTY);
+      await assert.rejects(group.replayParked({ glob: [] }), EMPTY);
+      await assert.rejects(group.dropParked({ ids: [] } as object), { code: EMPTY.code });
+      await assert.rejects(group.retryNow({ ids: [] }), EMPTY);
       assert.deepEqual([await group.dropParked({ limit: undefined }), await group.retryNow()], [0, 0]);
     });
+
+    await context.test('has a counterpart in undefined, which calls that delete or grant refuse', async () => {
+      const [group, refusal] = [client.group('all'), { code: EMPTY.code, message: /has no value/ }];
+      await assert.rejects(group.dropParked({ ids: undefined } as object), refusal);
+      // @ts-expect-error: the glob must have a value
+      await assert.rejects(group.dropParked({ glob: undefined }), refusal);
+      // @ts-expect-error: the ids must have a value
+      await assert.rejects(group.parkNow({ ids: undefined }), refusal);
+      // @ts-expect-error: the tags must have a value
+      await assert.rejects(client.erase({ glob: '/a', tags: undefined }), refusal);
+      // @ts-expect-error: the tags must have a value
+      await assert.rejects(typed.erase({ glob: '/a', tags: undefined }), refusal);
+      // @ts-expect-error: the permissions must have a value
+      await assert.rejects(client.access.createToken({ permissions: undefined }), refusal);
+    });
+
+    await context.test(
+      'has a counterpart in undefined, which retries and replays all, with a warning',
+      async (inner) => {
+        const group = client.group('failing', { glob: '/a', backoffMs: 60_000, backoffMaxMs: 60_000 });
+        const [warnings, stop] = [captureWarnings(inner), new AbortController()];
+        const running = group.run(() => assert.fail('unavailable'), {
+          signal: stop.signal,
+          onFailure: () => undefined,
+        });
+        await until('a failed attempt', async () => (await group.jobs().catch(() => []))[0]?.state === 'retrying');
+        stop.abort();
+        await running;
+        const ids = (await group.jobs()).map(({ id }) => id);
+        assert.equal(await group.retryNow({ ids: undefined }), 1);
+        await group.parkNow({ ids });
+        assert.equal(await group.replayParked({ glob: undefined }), 1);
+        assert.match(String(warnings), /ids: is undefined.*glob: is undefined/);
+      },
+    );
 
     await context.test('has a counterpart in a limit of 0, which warns because it selects all', async (inner) => {
       const warnings = captureWarnings(inner);
