@@ -1,6 +1,8 @@
 /** Runs the short examples of the guides, and checks what the text around them claims. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { backUp, restoreInto } from '../../../src/offline/index.js';
+import { scratchDirectory } from '../../storage/fixture.js';
 import { linesOf, outputOf } from '../../support/docs.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 
@@ -40,6 +42,30 @@ test(
     await other.append(orders(3));
     await assert.rejects(run(other), /the position is from another stream/);
     assert.equal(saved.length, 2);
+  }),
+);
+
+test(
+  'the example of a saved position resumes in a restored stream, unless the restore lost its event',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, t) => {
+    const client = cluster.client();
+    const directory = await scratchDirectory(t);
+    const saved: unknown[] = [];
+    const run = (reader: typeof client, from?: unknown) =>
+      linesOf('guides/reading.md', 'onStarted', {
+        client: reader,
+        loadPosition: () => from,
+        savePosition: (position: unknown) => saved.push(position),
+      });
+    await client.append([{ namespace: '/first' }, { namespace: '/second' }]);
+    await backUp({ client, stream: 'default', directory });
+    await client.produce({ namespace: '/lost' });
+    await run(client);
+    await restoreInto({ client, backupDirectory: directory, stream: 'restored' });
+    await using restored = client.forStream('restored');
+    await restored.produce({ namespace: '/new' });
+    assert.deepEqual(await run(restored, saved[0]), ['/second', '/new']);
+    await assert.rejects(run(restored, saved[2]), { code: 'POSITION_MISMATCH' });
   }),
 );
 
