@@ -118,6 +118,20 @@ test('events expire only when the stream has not had them for the whole period',
   assert.ok(earliestMs <= site.nowMs - 30 * DAY_MS && earliestMs > site.nowMs - 31 * DAY_MS);
 });
 
+test('a stream that was idle for a long time is kept for the whole period after its deletion', async () => {
+  const site = new Site();
+  const cluster = site.start();
+  cluster.create('orders').append('an order');
+  await cluster.settle();
+  await cluster.settle(100 * DAY_MS);
+  cluster.streams.delete('orders');
+  await cluster.round();
+  await cluster.settle(29 * DAY_MS);
+  assert.deepEqual(await site.texts(undefined, 'orders'), ['an order']);
+  await cluster.settle(2 * DAY_MS);
+  assert.deepEqual(await site.holding('an order'), []);
+});
+
 test('a restore to a time finds the streams and accounts of that time, until they expire', async () => {
   const site = new Site();
   const cluster = site.start();

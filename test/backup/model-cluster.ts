@@ -151,6 +151,7 @@ export class ModelCluster {
   /** By incarnation, including deleted streams. */
   readonly all = new Map<string, ModelStream>();
   users: readonly object[] = [];
+  apiKeys: readonly object[] = [];
   /** The log index of group 0. It grows with each copy, as it does when a node reports its progress. */
   index = 0;
   private readonly clock: Clock;
@@ -170,10 +171,10 @@ export class ModelCluster {
 
   /** The source of a deposed leader never learns of later changes. */
   source(isDeposed = false): BackupSource {
-    const { clusterId, users, all } = this;
+    const { clusterId, apiKeys, users, all } = this;
     const streams = [...this.streams.values()].map(({ name, incarnation }) => ({ name, incarnation, actorIds: [1] }));
     const known = isDeposed ? new Map([...all].map(([each, { tail }]) => [each, tail.index])) : undefined;
-    const copy = { clusterId, index: ++this.index, confirmed: !isDeposed, streams, accounts: { apiKeys: [], users } };
+    const copy = { clusterId, index: ++this.index, confirmed: !isDeposed, streams, accounts: { apiKeys, users } };
     return {
       catalogues: [{ copy, takenMs: this.clock.nowMs }],
       isUnchanged: ({ incarnation }, index) => index >= (all.get(incarnation)?.tail.index ?? 0),

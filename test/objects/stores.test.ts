@@ -90,3 +90,24 @@ test('a URL that could be misread is refused', () => {
   for (const url of ['s3://', 's3://b:9000/x', 's3://id:pw@b', 's3://b?region=x', 's3://b/..', 'gs://b', 'file://'])
     assert.throws(() => parseLocation(url), { code: 'INVALID_ARGUMENT' }, url);
 });
+
+test('the same content is encrypted with another key and nonce each time', async () => {
+  const plain = new MemoryObjects();
+  const [first, restarted] = [withEncryption(plain, KEY), withEncryption(plain, KEY)];
+  const tagBytes = 16;
+  const ciphertexts = new Set<string | undefined>();
+  for (const store of [first, first, restarted]) {
+    await store.put('a/1', BODY);
+    const stored = await plain.get('a/1');
+    ciphertexts.add(stored?.subarray(-tagBytes - BODY.byteLength, -tagBytes).toString('hex'));
+  }
+  assert.equal(ciphertexts.size, 3);
+});
+
+test('an object that release 0.4.0 encrypted is readable', async () => {
+  const stored =
+    'RkxPVEVOQzEhGOshQMRQR/ubs59tM9kZ9cE1Wz+u8JL5jy+CpH1GisicG47erdBYpDhc38XxrMQYiLp4o/CYYlt5JJcBylYxphMvD7I=';
+  const plain = new MemoryObjects();
+  await plain.put('a/1', Buffer.from(stored, 'base64'));
+  assert.deepEqual(await withEncryption(plain, Buffer.alloc(32, 7)).get('a/1'), BODY);
+});

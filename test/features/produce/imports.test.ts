@@ -110,6 +110,20 @@ test(
 );
 
 test(
+  'a source that returns on an abort, between two rows of one cursor, loses neither',
+  withStream(async ({ client }) => {
+    const stop = new AbortController();
+    const watching = function* () {
+      yield* [1, 2].map(rowOf);
+      stop.abort();
+    };
+    await assert.rejects(client.import('old', watching, { signal: stop.signal }), { code: 'CANCELLED' });
+    await client.import('old', sourceOf([1, 2, 2, 3]));
+    assert.equal(await stored(client), '1 2 2 3');
+  }),
+);
+
+test(
   'a source is read at most two batches ahead, and a batch does not end within a cursor',
   withStream(async ({ client }) => {
     const data = new Uint8Array(LIMITS.importBatchBytes / 4);

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { openObjectStore } from '../../src/objects/index.js';
+import { openBucket } from '../../src/offline/restore-bucket.js';
+import { RestoreWarnings } from '../../src/offline/restore-source.js';
+import { Site } from '../backup/fixture.js';
+import { scratchRoot } from '../support/scratch-root.js';
+
+test('a restore to a time has the accounts that were created by then, even if they were uploaded later', async (t) => {
+  const folder = mkdtempSync(join(scratchRoot(), 'flotilla-accounts-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const backupDirectory = pathToFileURL(folder).href;
+  const site = new Site();
+  const cluster = site.start('original', { store: openObjectStore(backupDirectory) });
+  cluster.main.append('an order');
+  await cluster.round();
+  const utcMs = site.nowMs + 1000;
+  const inTime = { name: 'in-time', createdMs: utcMs };
+  cluster.users = [inTime, { name: 'later', createdMs: utcMs + 1 }];
+  cluster.apiKeys = cluster.users;
+  await cluster.round();
+  const source = await openBucket({ backupDirectory, point: { kind: 'time', utcMs } }, new RestoreWarnings());
+  assert.deepEqual(source.cluster?.accounts, { apiKeys: [inTime], users: [inTime] });
+});
