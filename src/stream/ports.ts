@@ -139,6 +139,11 @@ export const UNSLICED: TimeSlices = { isDue: false, next: () => Promise.resolve(
 
 /** A target's response to a webhook request. */
 export interface WebhookResponse extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
+  /**
+   * @internal Replaces `error` in the log if that quotes the target, which may in turn quote an event. An error is
+   * copied into the reasons for parking and pausing, where an erasure would not find it.
+   */
+  readonly storedError?: string | undefined;
   /** The delay that the target requested before the next attempt. */
   readonly retryAfterMs?: number | undefined;
 }

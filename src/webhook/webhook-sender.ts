@@ -62,7 +62,7 @@ export class WebhookSender implements WebhookTransport {
       try {
         return await this.follow(request, ending.signal);
       } catch (error) {
-        return { status: 0, error: reasonOf(ending.signal.aborted ? ending.signal.reason : error), answer: '' };
+        return unanswered(ending.signal.aborted ? ending.signal.reason : error);
       } finally {
         clearTimeout(timer);
         signal.removeEventListener('abort', end);
@@ -77,16 +77,28 @@ export class WebhookSender implements WebhookTransport {
     const { origin } = url;
     const withSecrets = { text: post.text, headers: { ...post.headers, ...webhook.headers } };
     for (let redirects = 0; ; redirects++) {
-      const { location, ...received } = await this.send(url, url.origin === origin ? withSecrets : post, signal);
+      const sending = this.send(url, url.origin === origin ? withSecrets : post, signal);
+      const { location, ...received } = await sending.catch((error: unknown): HttpResponse => {
+        if (redirects === 0 || signal.aborted) throw error;
+        // The errors of the resolver, the guard and TLS name the host that the receiver chose.
+        return {
+          storedError: 'the request failed after a redirect; test the webhook for details',
+          ...unanswered(error),
+        };
+      });
       const answer = { ...received, answer: redact(received.answer, webhook.headers) };
       if (location === undefined) return answer;
-      const target = `the redirect to ${excerpt(redact(location, webhook.headers))}`;
+      const refused = (why: string): WebhookResponse => ({
+        storedError: `the redirect ${why}`,
+        ...answer,
+        error: `the redirect to ${excerpt(redact(location, webhook.headers))} ${why}`,
+      });
       if (!REDIRECTS.includes(answer.status) || redirects >= webhook.maxRedirects)
-        return { ...answer, error: `${target} was not followed; check the URL and max-redirects` };
+        return refused('was not followed; check the URL and max-redirects');
       const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined;
       // Never downgrade from HTTPS to HTTP.
       if (next === undefined || (next.protocol !== url.protocol && next.protocol !== 'https:'))
-        return { ...answer, error: `${target} has an invalid or insecure URL` };
+        return refused('has an invalid or insecure URL');
       url = next;
     }
   }
@@ -191,7 +203,7 @@ function retryAfterMs(header: string | undefined): number | undefined {
 }
 
 /** If several addresses of a host were tried, the AggregateError has no message, so this uses its first error. */
-function reasonOf(error: unknown): string {
+function unanswered(error: unknown): WebhookResponse {
   const first = error instanceof AggregateError ? error.errors[0] : error;
-  return shorten(messageOf(first), LIMITS.webhookErrorLength);
+  return { status: 0, error: shorten(messageOf(first), LIMITS.webhookErrorLength), answer: '' };
 }

@@ -205,6 +205,17 @@ describe('webhook: allowed destinations', () => {
     assert.equal(receiver.requests.length, 1);
   });
 
+  it('keeps the host of a redirect out of the error that is stored', async () => {
+    const location = 'http://ann.invalid/';
+    const receiver = await receiverOf(() => (response) => response.writeHead(307, { location }).end());
+    const resolve = ((host: string, _: unknown, onResult: (error: Error) => void) =>
+      onResult(new Error(`getaddrinfo ENOTFOUND ${host}`))) as unknown as typeof lookup;
+    const guard = new AddressGuard([parseNetwork('127.0.0.1')], resolve);
+    const { error, storedError } = await send(receiver.url, { maxRedirects: 1 }, guard);
+    assert.equal(error, 'getaddrinfo ENOTFOUND ann.invalid');
+    assert.equal(storedError, 'the request failed after a redirect; test the webhook for details');
+  });
+
   it('follows at most maxRedirects redirects and applies the same checks to each destination', async () => {
     const target = await receiverOf();
     const leadingTo = (location: string, status = 307) =>

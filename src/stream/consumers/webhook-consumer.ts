@@ -2,7 +2,7 @@ import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/i
 import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import { eventToJson } from '../../wire/index.js';
-import type { WebhookRequest, WebhookTransport } from '../ports.js';
+import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../ports.js';
 import type { ConsumerHandle, Delivery, Nack, Settlement } from './consumer.js';
 import type { Consumers } from './consumers.js';
 
@@ -88,7 +88,9 @@ export class WebhookConsumer {
     }
     const { webhook } = this.options.group;
     const request = { webhook, event: eventToJson(event), source: this.options.source };
-    const { attempt, retryAfterMs = 0 } = await attemptDelivery(this.options, request, number, this.lost.signal);
+    const outcome = await attemptDelivery(this.options, request, number, this.lost.signal);
+    const { storedError = outcome.attempt.error, retryAfterMs = 0 } = outcome;
+    const attempt = { ...outcome.attempt, error: storedError };
     const isTaken = attempt.status >= 200 && attempt.status < 300;
     const report: AttemptReport = { attempt, pausedFor: isTaken ? undefined : this.pauseReason(attempt) };
     const settled = this.settle(seat, {
@@ -146,11 +148,11 @@ export async function attemptDelivery(
   request: WebhookRequest,
   attempt: number,
   signal: AbortSignal,
-): Promise<{ readonly attempt: WebhookAttempt; readonly retryAfterMs?: number | undefined }> {
+): Promise<{ readonly attempt: WebhookAttempt } & Pick<WebhookResponse, 'storedError' | 'retryAfterMs'>> {
   const [atMs, beganMs] = [clock.utcMs(), clock.nowMs()];
-  const { retryAfterMs, status, error, answer } = await transport.post(request, signal);
+  const { storedError, retryAfterMs, status, error, answer } = await transport.post(request, signal);
   const tookMs = Math.round(clock.nowMs() - beganMs);
-  return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
+  return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, storedError, retryAfterMs };
 }
 
 /**
