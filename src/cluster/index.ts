@@ -4,5 +4,5 @@ export { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Cluster } from './cluster.js';
 export { type MemberReport, nextCommand } from './cluster-reconciler.js';
 export { changesOf } from './membership-reconciler.js';
 export { QuarantineMonitor } from './quarantine-monitor.js';
-export { NO_MEMBERS } from './replica-reconciler.js';
+export { deletedGroups, NO_MEMBERS } from './replica-reconciler.js';
 export { ClusterReplicaLost, MACHINES, missingGroups, Replication, type ReplicationOptions } from './replication.js';

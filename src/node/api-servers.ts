@@ -38,6 +38,7 @@ import type { ClusterMember } from './cluster-member.js';
 import { NodeReporter } from './diagnostics/node-reporter.js';
 import type { KnownAccounts } from './known-accounts.js';
 import type { NodeParts } from './node-parts.js';
+import { quarantinedCopiesOf } from './quarantined-copies.js';
 import type { StatusLog } from './status-log.js';
 import { threadPoolOf } from './threads/node-threads.js';
 import type { ThreadPool } from './threads/thread-pool.js';
@@ -216,15 +217,7 @@ function serviceOf(
     metrics,
     space,
     storage,
-    deleteFormerCopies: async (replica) => {
-      for (const path of await storage.quarantine.deleteFormerCopies(replica))
-        parts.logging
-          .logger('raft')
-          .warn(
-            { group: replica.group, path },
-            'deleted a copy of a former replica, because it may hold erased events',
-          );
-    },
+    quarantinedCopies: quarantinedCopiesOf(storage.quarantine, parts.logging.logger('raft')),
     fetchNodeStatus: remoteStatusOver(parts.channel),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
     readResources: new ReadResources(threads),

@@ -29,7 +29,7 @@ export type { ProjectionStatus } from './derived/projection-status.js';
 export type { ProjectionUseCases } from './derived/projections.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';
-export type { ErasureUseCases } from './erasure/erasures.js';
+export type { ErasureUseCases, QuarantinedCopies } from './erasure/erasures.js';
 export type { GroupInfo, GroupStart, NewGroupSettings } from './groups/group-info.js';
 export { backlogOf } from './groups/group-info.js';
 export type * from './groups/group-member.js';

@@ -19,7 +19,7 @@ import { StatusUseCases } from './cluster/status-events.js';
 import { AggregateUseCases } from './derived/aggregates.js';
 import { ProjectionUseCases } from './derived/projections.js';
 import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics.js';
-import { type DeleteFormerCopies, ErasureUseCases } from './erasure/erasures.js';
+import { ErasureUseCases, type QuarantinedCopies } from './erasure/erasures.js';
 import { GroupUseCases } from './groups/groups.js';
 import { RecurringUseCases } from './groups/recurring.js';
 import { ScheduleUseCases } from './groups/schedule.js';
@@ -47,7 +47,7 @@ export interface ServiceOptions {
   readonly space: DiskSpace;
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
   /** @internal */
-  readonly deleteFormerCopies?: DeleteFormerCopies;
+  readonly quarantinedCopies?: QuarantinedCopies;
   /** Returns the current state on each call. */
   readonly view: () => ClusterView;
   /** @internal A cheaper `view`, for code that runs on every request. */
@@ -143,7 +143,7 @@ export class Service {
     this.channels = new ChannelUseCases(streams, dispatcher);
     this.tags = new TagUseCases(dispatcher);
     this.aggregates = new AggregateUseCases(dispatcher);
-    this.erasures = new ErasureUseCases(streams, dispatcher, view, options.deleteFormerCopies);
+    this.erasures = new ErasureUseCases(streams, dispatcher, view, options.quarantinedCopies);
     this.traces = new TraceUseCases(streams, readResources, dispatcher);
     this.cluster = new ClusterUseCases(view, fetchNodeStatus, dispatcher, catalogue);
     this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);

@@ -6,6 +6,10 @@ import type { LogRecord } from '../wire/index.js';
 import { type ExpectedFiles, groupIdsAmong } from './directory/index.js';
 import { isDataLoss, systemCodeOf } from './disk/index.js';
 import {
+  type AncestorCopies,
+  type DeletedAncestors,
+  deleteAbandonedStaging,
+  deleteAncestorCopies,
   deleteReplicaCopies,
   type ErasedReplica,
   type GroupSettings,
@@ -131,14 +135,19 @@ export class Quarantine implements ReplicaQuarantine {
   /** See `StoredPurge.deleteCopies`. */
   deleteCopies(replica: ErasedReplica): Promise<string[]> {
     const { settings, groupsPath } = this.options;
-    return this.changing.run(async () => {
-      if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
+    return this.deleting(() => {
       const isVoter = replica.isVoter && !this.notes.has(replica.group) && !this.isMarkedCorrupt(replica.group);
-      return await deleteReplicaCopies(settings.disk, groupsPath, { ...replica, isVoter }).catch((cause: unknown) => {
-        if (systemCodeOf(cause) === undefined || cause instanceof FlotillaError) throw cause;
-        // The live log does not depend on these files, so the node can continue.
-        throw new FlotillaError('NOT_READY', `failed to delete a quarantined copy: ${messageOf(cause)}`, { cause });
-      });
+      return deleteReplicaCopies(settings.disk, groupsPath, { ...replica, isVoter });
+    });
+  }
+
+  /** @internal Like {@link deleteCopies}, for the deleted streams from which a stream was restored. */
+  deleteAncestorCopies(ancestors: DeletedAncestors): Promise<AncestorCopies> {
+    const { settings, groupsPath, stores } = this.options;
+    return this.deleting(() => {
+      if ([...stores.keys()].some(ancestors.isDeleted))
+        throw new FlotillaError('NOT_READY', 'the replica of a deleted stream is being removed');
+      return deleteAncestorCopies(settings.disk, groupsPath, ancestors);
     });
   }
 
@@ -165,6 +174,21 @@ export class Quarantine implements ReplicaQuarantine {
     if (corruption === undefined) return;
     await this.dismissOnce(group, corruption);
     throw corruption;
+  }
+
+  private deleting<Result>(deleteCopies: () => Promise<Result>): Promise<Result> {
+    const { settings, groupsPath } = this.options;
+    return this.changing.run(async () => {
+      if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
+      try {
+        await deleteAbandonedStaging(settings.disk, groupsPath);
+        return await deleteCopies();
+      } catch (cause) {
+        if (systemCodeOf(cause) === undefined || cause instanceof FlotillaError) throw cause;
+        // The live log does not depend on these files, so the node can continue.
+        throw new FlotillaError('NOT_READY', `failed to delete a quarantined copy: ${messageOf(cause)}`, { cause });
+      }
+    });
   }
 
   private dismissOnce(group: GroupId, corruption: FlotillaError): Promise<void> {

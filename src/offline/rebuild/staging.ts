@@ -3,7 +3,7 @@ import { type GroupId, LIMITS, logIndex, present, term } from '../../base/index.
 import { CLUSTER_GROUP } from '../../cluster/index.js';
 import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../machine/cluster/index.js';
 import { STREAM_KIND } from '../../machine/stream/index.js';
-import { groupIdsAmong, groupsPathOf, numericSuffixes } from '../../storage/directory/index.js';
+import { groupIdsAmong, groupsPathOf, numericSuffixes, recoveryStagingPathOf } from '../../storage/directory/index.js';
 import { readCheckedFile, replaceCheckedFile } from '../../storage/disk/index.js';
 import type { LevelStorage } from '../../storage/index.js';
 import { pathExists } from '../../storage/level/index.js';
@@ -23,8 +23,7 @@ import type { Inventory } from './inventory.js';
 
 const REPLACED_PREFIX = 'replaced-';
 
-const stagingPathOf = (nodePath: string): string => join(nodePath, 'recovery-staged');
-const swapPathOf = (nodePath: string): string => join(stagingPathOf(nodePath), 'swap');
+const swapPathOf = (nodePath: string): string => join(recoveryStagingPathOf(nodePath), 'swap');
 
 /** The entries of `groups/` that must move to `folder` before the staged ones replace them. */
 interface Swap {
@@ -43,7 +42,7 @@ export async function stage(
 ): Promise<string | undefined> {
   const { path, disk } = node;
   const { home, streams, isCatalogueInPlace, areSharedFilesIntact } = inventory;
-  const staging = stagingPathOf(path);
+  const staging = recoveryStagingPathOf(path);
   await disk.remove(staging);
   const kept = new Set(streams.filter(({ isInPlace }) => isInPlace).map(({ entry }) => entry.group));
   if (isCatalogueInPlace) kept.add(CLUSTER_GROUP);
@@ -64,7 +63,7 @@ export async function stage(
 
 /** Moves the staged files into place. After a crash, it continues where it stopped. */
 export async function installStaged({ path, disk }: StoppedFolder): Promise<void> {
-  const [staging, groups] = [stagingPathOf(path), groupsPathOf(path)];
+  const [staging, groups] = [recoveryStagingPathOf(path), groupsPathOf(path)];
   const move = async (from: string, to: string, names: readonly string[]): Promise<void> => {
     for (const folder of [from, to]) if (!(await pathExists(folder))) await disk.makeDirectory(folder);
     await disk.syncDirectory(path);

@@ -58,7 +58,8 @@ export function salvageStream(options: SalvageOptions): Promise<SalvagedStream> 
         throw new FlotillaError('NOT_FOUND', `${path} has no replica of stream ${stream}; add other nodes with --from`);
       const { firstCounter, lastCounter, ancestry, hasLinks, loss } = await assess(log);
       if (backupDirectory !== undefined) {
-        const parent = (await mayRecordAncestry(path)) ? incarnationIn(log.best.view) : undefined;
+        const known = incarnationIn(log.best.view) ?? incarnation;
+        const parent = known !== '' && (await mayRecordAncestry(path)) ? known : undefined;
         await writeBackup(resolve(backupDirectory), log, { stream, clusterId: sources.clusterId ?? '', parent });
       }
       if (onEvents !== undefined) await sendEvents(log, { firstCounter, hasLinks }, onEvents);

@@ -9,6 +9,7 @@ import {
   type LogIndex,
   logIndex,
 } from '../../base/index.js';
+import { deletedGroups } from '../../cluster/index.js';
 import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Erasure, Stream } from '../../stream/index.js';
@@ -61,10 +62,19 @@ export interface ProgressRequest {
   readonly incarnation?: string | undefined;
 }
 
+/** The earlier incarnations of a stream that no longer exist. */
+interface Ancestors {
+  readonly incarnations: readonly string[];
+  /** The index of the stream's last erasure record, unless that was appended after its last restore. */
+  readonly inheritedThrough: number | undefined;
+}
+
 /** The nodes that may hold a stream's events. A former replica may or may not have been deleted yet. */
 interface Holders {
   readonly current: readonly ActorId[];
   readonly former: readonly ActorId[];
+  /** Set if the stream may have been restored from a deleted one, of which any member can have a quarantined copy. */
+  readonly ancestry?: { readonly ancestors: Ancestors; readonly members: readonly ActorId[] } | undefined;
   readonly incarnation: string;
   readonly erasureIndex: number;
   readonly backup?: proto.BackupPurge | undefined;
@@ -76,10 +86,17 @@ interface ReplicaRequest extends NodeRequest {
   readonly awaitedIndex: number;
   /** The last erasure record, if the replica has moved away from the node. Nothing else notifies such a node. */
   readonly formerThrough?: number;
+  /** Nodes before 0.5.0 ignore them. */
+  readonly ancestors?: Ancestors;
 }
 
-/** Deletes the quarantined copies of a replica that this node no longer has, if they predate an erasure record. */
-export type DeleteFormerCopies = (replica: { group: GroupId; incarnation: string; through: LogIndex }) => Promise<void>;
+/** This node's copies of replicas that it no longer has, which no replica's purge covers. */
+export interface QuarantinedCopies {
+  /** Deletes those of a replica that has moved away, if they predate an erasure record. */
+  deleteFormer(replica: { group: GroupId; incarnation: string; through: LogIndex }): Promise<void>;
+  /** Deletes those of a stream's deleted ancestors. Returns the paths of any that are left to an operator. */
+  deleteAncestors(ancestors: Ancestors, isDeleted: (group: GroupId) => boolean): Promise<readonly string[]>;
+}
 
 export interface ReplicaPurge extends Omit<proto.ReplicaPurge, 'startsInMs'> {
   /** @internal Absent unless the purge is postponed. */
@@ -97,7 +114,7 @@ export class ErasureUseCases {
   private readonly holders: Call<ProgressRequest, Holders>;
   private readonly askReplica: Call<ReplicaRequest, ReplicaProgress>;
 
-  constructor(streams: Streams, dispatcher: Dispatcher, view: () => ClusterView, deleteCopies?: DeleteFormerCopies) {
+  constructor(streams: Streams, dispatcher: Dispatcher, view: () => ClusterView, copies?: QuarantinedCopies) {
     this.eraseAtLeader = dispatcher.register(OPERATIONS.erase, async (context, request: EraseRequest) => ({
       erasure: await erase(context, request),
       incarnation: context.stream.group.incarnation,
@@ -110,13 +127,8 @@ export class ErasureUseCases {
       return holdersOf(stream, view());
     });
     this.askReplica = dispatcher.register(OPERATIONS.getReplicaPurge, async (_, request: ReplicaRequest) => {
-      const { incarnation, formerThrough } = request;
       const progress = await localProgress(streams, request);
-      if (progress !== undefined || formerThrough === undefined) return progress;
-      const entry = requireCluster(view()).state.streams.find((each) => each.incarnation === incarnation);
-      if (entry !== undefined)
-        await Promise.resolve(deleteCopies?.({ group: entry.group, incarnation, through: logIndex(formerThrough) }));
-      return undefined;
+      return copies === undefined ? progress : await purgeCopies(copies, view(), request, progress);
     });
   }
 
@@ -140,9 +152,14 @@ export class ErasureUseCases {
     const { holders, ...erased } = await this.eraseAtLeader(caller, forwarded);
     const response = { ...erased, ...(holders.backup && { backup: holders.backup }) };
     if (request.dryRun === true) return response;
-    // Former replicas serve no reads, so they need not delay the response. Each request for progress asks them again.
+    // Copies serve no reads, so they need not delay the response. Each request for progress covers them again.
     this.askAll(caller, stream, { ...holders, current: [] }, 0).catch(() => undefined);
-    await this.askAll(caller, request.stream, { ...holders, former: [] }, response.erasure.lastIndex);
+    await this.askAll(
+      caller,
+      request.stream,
+      { ...holders, former: [], ancestry: undefined },
+      response.erasure.lastIndex,
+    );
     return response;
   }
 
@@ -167,15 +184,16 @@ export class ErasureUseCases {
     awaitedIndex: number,
   ): Promise<ReplicaPurge[]> {
     const { current, former, incarnation, erasureIndex } = holders;
+    const { ancestors, members = [] } = holders.ancestry ?? {};
     const ask = async (actor: ActorId): Promise<ReplicaPurge[]> => {
       const none = { actorId: actor, reachable: false, hiddenThrough: 0, purgedThrough: 0, processedBytes: 0 };
       const signal = AbortSignal.timeout(awaitedIndex > 0 ? LIMITS.erasureHideMs : LIMITS.purgeReportMs);
       try {
         const moved = former.includes(actor) && { formerThrough: erasureIndex };
-        const request = { stream, actor, incarnation, awaitedIndex, ...moved };
+        const request = { stream, actor, incarnation, awaitedIndex, ...moved, ...(ancestors && { ancestors }) };
         const progress = await this.askReplica(uncounted(caller), request, signal);
         if (progress !== undefined) return [{ actorId: actor, reachable: true, ...progress }];
-        return former.includes(actor) ? [] : [{ ...none, reachable: true, problem: 'its replica is being created' }];
+        return current.includes(actor) ? [{ ...none, reachable: true, problem: 'its replica is being created' }] : [];
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
         // The dispatcher routes to a node as it does to a leader, so NO_LEADER means that the link to it is down.
@@ -183,7 +201,7 @@ export class ErasureUseCases {
         return [{ ...none, problem: isDown ? 'it is unreachable and will purge when it returns' : error.message }];
       }
     };
-    const queried = erasureIndex === 0 ? current : [...current, ...former];
+    const queried = erasureIndex === 0 ? current : [...new Set([...current, ...former, ...members])];
     return (await Promise.all(queried.toSorted((left, right) => left - right).map(ask))).flat();
   }
 }
@@ -237,15 +255,23 @@ function toProto({ isComplete, ...erasure }: Erasure): proto.Erasure {
 function holdersOf(stream: Stream, view: ClusterView): Holders {
   const { group, state } = stream;
   const { voters, outgoing, learners } = group.membership;
-  const { streams, members } = requireCluster(view).state;
+  const { streams, members, nextGroup } = requireCluster(view).state;
   const placement = streams.find((each) => each.group === group.id)?.placement;
   // A node leaves the Raft configuration while its quarantined replica is replaced, but it still has those files.
   const assigned = placement?.replicas ?? members.map(({ actor }) => actor);
   const current = [...new Set([...voters, ...outgoing, ...learners, ...assigned])];
   const former = placement?.former?.filter((actor) => !current.includes(actor)) ?? [];
+  const incarnations = state.ancestry.ancestors
+    .map(({ incarnation }) => incarnation)
+    .filter((ancestor) => !streams.some(({ incarnation }) => incarnation === ancestor));
+  const isInherited = state.ancestry.forks.some(({ index }) => index > state.erasureIndex);
+  const ancestors = { incarnations, inheritedThrough: isInherited ? state.erasureIndex : undefined };
+  const hasDeletedStreams = streams.length < nextGroup - 1;
+  const mayHaveCopies = state.erasureIndex > 0 && incarnations.length > 0 && hasDeletedStreams;
   return {
     current,
     former,
+    ancestry: mayHaveCopies ? { ancestors, members: members.map(({ actor }) => actor) } : undefined,
     incarnation: group.incarnation,
     erasureIndex: state.erasureIndex,
     backup: backupPurgeOf(stream, view),
@@ -274,4 +300,28 @@ async function localProgress(streams: Streams, request: ReplicaRequest): Promise
     if (error instanceof NoLocalReplicaError) return undefined;
     throw error;
   }
+}
+
+/** Deletes the copies that a request selects, and returns the node's progress including any that remain. */
+async function purgeCopies(
+  copies: QuarantinedCopies,
+  view: ClusterView,
+  { incarnation, formerThrough, ancestors }: ReplicaRequest,
+  progress: ReplicaProgress,
+): Promise<ReplicaProgress> {
+  const isFormer = progress === undefined && formerThrough !== undefined;
+  if (!isFormer && ancestors === undefined) return progress;
+  const { state } = requireCluster(view);
+  const entry = state.streams.find((each) => each.incarnation === incarnation);
+  if (isFormer && entry !== undefined)
+    await copies.deleteFormer({ group: entry.group, incarnation, through: logIndex(formerThrough) });
+  if (ancestors === undefined) return progress;
+  if (entry === undefined || state.streams.some((each) => ancestors.incarnations.includes(each.incarnation)))
+    throw new FlotillaError('NOT_READY', 'its list of streams is not up to date yet');
+  const [path] = await copies.deleteAncestors(ancestors, (group) => deletedGroups(state, [group]).length > 0);
+  if (path === undefined) return progress;
+  const problem =
+    `${path} is a copy of a deleted stream that may hold the erased events; ` +
+    'salvage what you need from it, then remove it';
+  return { hiddenThrough: progress?.hiddenThrough ?? 0, purgedThrough: 0, processedBytes: 0, problem };
 }

@@ -175,3 +175,8 @@ export async function requireNoPlan(disk: Disk, nodePath: string): Promise<void>
       'run the same "flotilla cluster recover" or "flotilla repair" command again, then start the node',
   );
 }
+
+/** The directory in which a repair or recovery builds replicas. */
+export function recoveryStagingPathOf(nodePath: string): string {
+  return join(nodePath, 'recovery-staged');
+}

@@ -1,5 +1,6 @@
 /** Stores each Raft group's hard state, marker and segmented log, and the journal that they share. */
 
+export { type AncestorCopies, type DeletedAncestors, deleteAncestorCopies } from './ancestor-copies.js';
 export {
   cleanGroupsDirectory,
   createGroupFiles,
@@ -27,7 +28,7 @@ export {
 export type { NodePurge } from './log-purge.js';
 export type { Marker } from './log-recovery.js';
 export { moveToQuarantine, quarantineNoteName, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
-export { deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
+export { deleteAbandonedStaging, deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
 export { lostEntries, ReplicaMarkers } from './replica-markers.js';
 export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
 export { scrubRound } from './scrub-round.js';

@@ -1,6 +1,7 @@
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
 import { type LogRecord, openRecord } from '../../wire/index.js';
+import { recoveryStagingPathOf } from '../directory/index.js';
 import { type Disk, removeDirectories } from '../disk/index.js';
 import { journalMarkerPath, journalPath, removeJournalFiles, writeJournal } from './journal-file.js';
 import { readPurgedFile } from './log-purge.js';
@@ -18,25 +19,45 @@ export interface ErasedReplica {
   readonly isVoter: boolean;
 }
 
-/** Deletes the copies of a replica that may hold erased events, and returns their paths. */
-export async function deleteReplicaCopies(disk: Disk, groupsPath: string, replica: ErasedReplica): Promise<string[]> {
+/** Without an erasure, it selects every copy of the Raft group. */
+type CopySelection = ErasedReplica | Pick<ErasedReplica, 'group' | 'isVoter'>;
+
+export async function copyFolders(disk: Disk, groupsPath: string): Promise<string[]> {
   const nodePath = dirname(groupsPath);
+  const names = (await disk.list(nodePath)).filter((name) => COPY_DIRECTORY.test(name));
+  return names.sort().map((name) => join(nodePath, name));
+}
+
+/**
+ * Deletes the replicas that a repair or recovery built before it was interrupted. A node starts only if that run had
+ * not changed its data yet, and the next run builds them again.
+ */
+export async function deleteAbandonedStaging(disk: Disk, groupsPath: string): Promise<void> {
+  const nodePath = dirname(groupsPath);
+  const staging = recoveryStagingPathOf(nodePath);
+  if (!(await disk.list(nodePath)).includes(basename(staging))) return;
+  await disk.remove(staging);
+  await disk.syncDirectory(nodePath);
+}
+
+/** Deletes the copies of a replica that may hold erased events, and returns their paths. */
+export async function deleteReplicaCopies(disk: Disk, groupsPath: string, replica: CopySelection): Promise<string[]> {
   const deleted: string[] = [];
-  for (const name of (await disk.list(nodePath)).filter((each) => COPY_DIRECTORY.test(each)).sort()) {
-    const folder = join(nodePath, name);
+  for (const folder of await copyFolders(disk, groupsPath)) {
     if (await deleteCopyIn(disk, folder, replica)) deleted.push(join(folder, String(replica.group)));
   }
   return deleted;
 }
 
-async function deleteCopyIn(disk: Disk, folder: string, replica: ErasedReplica): Promise<boolean> {
-  const { group, incarnation, through, isVoter } = replica;
+async function deleteCopyIn(disk: Disk, folder: string, replica: CopySelection): Promise<boolean> {
+  const { group, isVoter } = replica;
   const own = new RegExp(`^(removed-)*${group}(\\.|$)`);
   const names = await disk.list(folder);
   const entries = names.filter((name) => own.test(name));
   const copy = join(folder, String(group));
   const purged = names.includes(String(group)) ? await readPurgedFile(disk, copy) : undefined;
-  if (purged?.incarnation === incarnation && purged.through >= through) return false;
+  if ('through' in replica && purged?.incarnation === replica.incarnation && purged.through >= replica.through)
+    return false;
   const hasJournal = (await disk.readFile(journalPath(folder))) !== undefined;
   if (entries.length === 0 && !hasJournal) return false;
   if (!isVoter) throw new FlotillaError('NOT_READY', `${folder} is kept until this node's replica votes again`);
@@ -64,10 +85,10 @@ async function dropFromJournal(disk: Disk, folder: string, erased: GroupId): Pro
     const record = intactRecord(bytes);
     if (record !== undefined) kept.get(group)?.push(record);
   }
-  if (![...kept.values()].some((records) => records.length > 0)) return await removeJournalFiles(disk, folder);
-
   const staged = join(folder, 'journal-purged');
   await disk.remove(staged);
+  if (![...kept.values()].some((records) => records.length > 0)) return await removeJournalFiles(disk, folder);
+
   await disk.makeDirectory(staged);
   await writeJournal(disk, staged, kept);
   // Without a marker, the journal can still be salvaged, and is reported as possibly incomplete.
