@@ -112,6 +112,13 @@ export interface Caller {
 /** The `address` of a caller in the node's own process. */
 export const IN_PROCESS = 'in-process';
 
+/** The callers without an account. Stored idempotency keys are hashed with these texts, so do not reword them. */
+export const UNNAMED_PRINCIPALS = {
+  anonymous: 'anybody',
+  hostProcess: 'the host process',
+  clusterKey: 'the holder of the cluster key',
+} as const;
+
 /** The unauthenticated caller, which has no permissions. */
 export const UNAUTHENTICATED_CALLER: Caller = { principal: 'nobody', permissions: [] };
 

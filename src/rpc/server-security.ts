@@ -1,7 +1,7 @@
 import type { ServerHttp2Session } from 'node:http2';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
-import { type Caller, type ErrorCode, LIMITS, unrestricted } from '../base/index.js';
+import { type Caller, type ErrorCode, LIMITS, UNNAMED_PRINCIPALS, unrestricted } from '../base/index.js';
 import type { ServerCertificates } from './server-certificates.js';
 
 /** The credentials that a caller presents. */
@@ -34,7 +34,7 @@ export interface ServerSecurity {
 }
 
 /** The caller on a node without authentication, which listens on loopback or was configured to be insecure. */
-const ANONYMOUS_CALLER = unrestricted('anybody');
+const ANONYMOUS_CALLER = unrestricted(UNNAMED_PRINCIPALS.anonymous);
 
 export const UNPROTECTED = { authenticate: () => ANONYMOUS_CALLER } satisfies Pick<ServerSecurity, 'authenticate'>;
 

@@ -1,6 +1,6 @@
 import { runSliced, type TimeSlicer } from '../async/index.js';
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { ERASED_NAMESPACE, type HashedKey, keysIn, producerIdOf } from '../event/index.js';
+import { ERASED_NAMESPACE, type HashedKey, hashesOf, keysIn, producerIdOf } from '../event/index.js';
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
 import { batchesOf, digesting, eventIn, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
 import { deadLettersIn } from './event-checks.js';
@@ -27,17 +27,21 @@ export class KeyLookup {
   /** Looks up the facts that the leader needs to decide on a keyed batch. A follower only forwards the key. */
   async claim(key: HashedKey, { body }: PackedBody): Promise<KeyClaim> {
     const { group, slices } = this.options;
-    if (group.role !== 'leader') return { key, digest: 0, through: undefined, found: undefined };
+    if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
     const through = group.state.appliedIndex;
-    return { key, digest, through, found: await this.search(key.hash) };
+    return { key, digest, through, found: await this.searchEach(hashesOf(key)) };
   }
 
   /** Returns the batch that used a key. It covers every append that was acknowledged before this call. */
-  async find(hash: Uint8Array): Promise<Omit<KeyUse, 'digest'> | undefined> {
+  async find(hash: Uint8Array, aliases: readonly Uint8Array[] = []): Promise<Omit<KeyUse, 'digest'> | undefined> {
     const { group } = this.options;
     await group.confirmReadIndex();
-    return group.state.machine.producers.batch(producerIdOf(hash), 1) ?? (await this.search(hash));
+    for (const each of hashesOf({ hash, aliases })) {
+      const use = group.state.machine.producers.batch(producerIdOf(each), 1) ?? (await this.search(each));
+      if (use !== undefined) return use;
+    }
+    return undefined;
   }
 
   /**
@@ -64,6 +68,20 @@ export class KeyLookup {
     }
     namespaces.delete(ERASED_NAMESPACE);
     return { namespaces: [...namespaces], timeMs: record.timeMs };
+  }
+
+  /** A leader before 0.5.0 ignores aliases, so a recent key is forwarded with the hash under which it is stored. */
+  private forwarded(key: HashedKey): HashedKey {
+    const { keys } = this.options.group.state.machine;
+    return { ...key, hash: hashesOf(key).find((hash) => keys?.get(hash) !== undefined) ?? key.hash };
+  }
+
+  private async searchEach(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
+    for (const hash of hashes) {
+      const use = await this.search(hash);
+      if (use !== undefined) return use;
+    }
+    return undefined;
   }
 
   private search(hash: Uint8Array): Promise<KeyUse | undefined> {

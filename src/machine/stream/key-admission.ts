@@ -1,5 +1,5 @@
 import { FlotillaError, type LogIndex } from '../../base/index.js';
-import { type ProducerStamp, producerIdOf } from '../../event/index.js';
+import { hashesOf, type ProducerStamp, producerIdOf } from '../../event/index.js';
 import type { Decision } from '../state-machine.js';
 import type { KeyClaim } from './commands.js';
 import { OutdatedGuard } from './guards.js';
@@ -26,13 +26,15 @@ export class KeyAdmission {
     const { key, digest, through, found } = claim;
     const { keys, producers } = state;
     if (through === undefined) return refuse(new OutdatedGuard());
-    const use = keys?.get(key.hash) ?? found;
-    if (use !== undefined) return repeated(use, use.count === sent.count && use.digest === digest);
-    const id = producerIdOf(key.hash);
-    const asProducer = producers.batch(id, 1);
-    if (asProducer !== undefined) return repeated(asProducer, isSameBatch(asProducer, sent));
-    const index = this.pending.get(id);
-    if (index !== undefined) return { kind: 'wait', index };
+    for (const hash of hashesOf(key)) {
+      const use = keys?.get(hash) ?? found;
+      if (use !== undefined) return repeated(use, use.count === sent.count && use.digest === digest);
+      const id = producerIdOf(hash);
+      const asProducer = producers.batch(id, 1);
+      if (asProducer !== undefined) return repeated(asProducer, isSameBatch(asProducer, sent));
+      const index = this.pending.get(id);
+      if (index !== undefined) return { kind: 'wait', index };
+    }
     if (through < (keys?.forgottenIndex ?? 0)) return refuse(new OutdatedGuard());
     if (key.bornAfter === undefined || !mayHaveForgotten(state, key.bornAfter)) return undefined;
     const message = 'the idempotency key may have expired; nothing was appended, but an earlier attempt may have been';

@@ -1,13 +1,13 @@
 import type { Metadata } from '@grpc/grpc-js';
 import { CallScheduler } from '../../async/index.js';
-import { ByteBudget, FlotillaError, LIMITS, present, unrestricted } from '../../base/index.js';
+import { ByteBudget, FlotillaError, LIMITS, present, UNNAMED_PRINCIPALS, unrestricted } from '../../base/index.js';
 import { CLUSTER_HEADER } from '../cluster-pin.js';
 import { UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';
 import type { CallPipe } from './call-pipe.js';
 import { LocalCall, type LocalMethod } from './local-call.js';
 
-const HOST_PROCESS = unrestricted('the host process');
+const HOST_PROCESS = unrestricted(UNNAMED_PRINCIPALS.hostProcess);
 
 interface IncomingCall {
   readonly path: string;

@@ -5,6 +5,7 @@ import {
   FlotillaError,
   knownPermission,
   type Permission,
+  UNNAMED_PRINCIPALS,
   unrestricted,
 } from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
@@ -45,7 +46,7 @@ export function authenticate(
   tokens: TokenKeys,
 ): Caller {
   if (authorization === undefined) {
-    if (hasClusterKey) return unrestricted('the holder of the cluster key');
+    if (hasClusterKey) return unrestricted(UNNAMED_PRINCIPALS.clusterKey);
     throw new FlotillaError(
       'UNAUTHENTICATED',
       'an API key or token is required; send it as "authorization: Bearer API-KEY"',

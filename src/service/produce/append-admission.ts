@@ -39,7 +39,7 @@ import { namespacesFor, requireWithin, type Scope } from '../auth/authorize.js';
 import { conditionsWithin } from '../auth/query-scope.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
-import { hashOfKey } from './hashed-key.js';
+import { hashesOfKey } from './hashed-key.js';
 import { placeWithin } from './receipt-scope.js';
 
 /** The events of a batch, in the form in which they were received. */
@@ -360,7 +360,8 @@ function keyOf(caller: Caller, batch: NewBatch, stream: Stream): HashedKey | und
   // If the batch has a producer stamp, `firstSentAfterMs` refers to the producer's first batch and not to this key.
   const hasAge = stamp === undefined && firstSentAfterMs !== undefined;
   const bornAfter = hasAge ? stream.indexAt(firstSentAfterMs) : undefined;
-  return { hash: hashOfKey(caller, idempotencyKey), bornAfter, digest: batch.contentDigest };
+  const { hash, aliases } = hashesOfKey(caller, idempotencyKey);
+  return { hash, aliases, bornAfter, digest: batch.contentDigest };
 }
 
 /** Builds the receipt of a committed batch. */

@@ -1,10 +1,26 @@
 import { createHash } from 'node:crypto';
-import type { Caller } from '../../base/index.js';
-import { checkIdempotencyKey, KEY_HASH_BYTES } from '../../event/index.js';
+import { type Caller, UNNAMED_PRINCIPALS } from '../../base/index.js';
+import { checkIdempotencyKey, type HashedKey, KEY_HASH_BYTES } from '../../event/index.js';
+
+const UNNAMED: readonly string[] = Object.values(UNNAMED_PRINCIPALS);
 
 /** Validates a caller's idempotency key and returns the form in which it is stored. Each account has separate keys. */
 export function hashOfKey({ principal }: Caller, key: unknown, field = 'idempotency_key'): Uint8Array {
   checkIdempotencyKey(key, field);
+  return hashOf(principal, key);
+}
+
+/**
+ * Like {@link hashOfKey}, with the hashes that the other callers without an account would store. Each keeps its own
+ * hash, because nodes before 0.5.0 look up only that one.
+ */
+export function hashesOfKey(caller: Caller, key: string): Pick<HashedKey, 'hash' | 'aliases'> {
+  const { principal } = caller;
+  const others = UNNAMED.includes(principal) ? UNNAMED.filter((each) => each !== principal) : [];
+  return { hash: hashOfKey(caller, key), aliases: others.map((other) => hashOf(other, key)) };
+}
+
+function hashOf(principal: string, key: string): Uint8Array {
   return createHash('sha256')
     .update(JSON.stringify([principal, key]))
     .digest()

@@ -18,7 +18,7 @@ import {
   type RelayedBatch,
   receiptOf,
 } from '../produce/append-admission.js';
-import { hashOfKey } from '../produce/hashed-key.js';
+import { hashesOfKey } from '../produce/hashed-key.js';
 import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
@@ -173,9 +173,9 @@ export class EventUseCases {
   ): Promise<Receipt | undefined> {
     const { admission, streams } = this.options;
     admission.requireOpen();
-    const hash = hashOfKey(caller, request.idempotencyKey);
+    const { hash, aliases } = hashesOfKey(caller, request.idempotencyKey);
     const stream = await findStream(streams, request.stream);
-    const use = await withLeaderHint(streams, stream, () => stream.keys.find(hash));
+    const use = await withLeaderHint(streams, stream, () => stream.keys.find(hash, aliases));
     if (use !== undefined && scope !== undefined) {
       const access = { caller, scope, streamName: request.stream, accounts: requireCluster(view()).state };
       if (!(await mayHaveReceipt(stream, hash, use, access))) return undefined;

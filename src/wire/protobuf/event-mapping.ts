@@ -116,16 +116,17 @@ export function receiptToProto(receipt: EventReceipt): proto.Receipt {
 }
 
 /** Converts an idempotency key for forwarding to another node. */
-export function keyToProto({ hash, bornAfter, digest }: HashedKey): proto.ForwardRequest['key'] {
+export function keyToProto({ hash, aliases = [], bornAfter, digest }: HashedKey): proto.ForwardRequest['key'] {
   const contentDigest = digest === undefined ? undefined : { checksum: digest };
-  return { hash, hasAge: bornAfter !== undefined, bornAfter: bornAfter ?? 0, contentDigest };
+  return { hash, aliases: [...aliases], hasAge: bornAfter !== undefined, bornAfter: bornAfter ?? 0, contentDigest };
 }
 
-/** The inverse of {@link keyToProto}. Throws INVALID_ARGUMENT if the hash has the wrong length. */
+/** The inverse of {@link keyToProto}. Throws INVALID_ARGUMENT if a hash has the wrong length. */
 export function keyFromProto(key: NonNullable<proto.ForwardRequest['key']>): HashedKey {
-  const { hash, hasAge, bornAfter, contentDigest } = key;
-  if (hash.byteLength !== KEY_HASH_BYTES) throw invalidArgument(`key.hash: must have ${KEY_HASH_BYTES} bytes`);
-  return { hash, bornAfter: hasAge ? logIndex(bornAfter) : undefined, digest: contentDigest?.checksum };
+  const { hash, aliases, hasAge, bornAfter, contentDigest } = key;
+  if ([hash, ...aliases].some(({ byteLength }) => byteLength !== KEY_HASH_BYTES))
+    throw invalidArgument(`key.hash: must have ${KEY_HASH_BYTES} bytes`);
+  return { hash, aliases, bornAfter: hasAge ? logIndex(bornAfter) : undefined, digest: contentDigest?.checksum };
 }
 
 /** Converts a producer stamp for forwarding to another node. Returns undefined if the batch has no producer. */

@@ -35,6 +35,10 @@ test('an old idempotency key costs one log read and an unused one none, also aft
       [undefined, 0],
     ],
   );
+  const findAmong = async (own: number, ...others: number[]) =>
+    (await stream.keys.claim({ hash: hashOf(own), aliases: others.map(hashOf) }, packBody([deposit(own)]))).found;
+  assert.equal((await findAmong(301, 302, 155))?.firstCounter, 155, 'an alias is found');
+  assert.equal((await findAmong(155, 300, 1))?.firstCounter, 155, "the caller's own hash takes precedence");
 
   await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
   for (const { content } of files.files.values()) content.fill(1, 512);

@@ -194,6 +194,7 @@ export interface ForwardRequest_Key {
   hash: Uint8Array;
   hasAge: boolean;
   bornAfter: number;
+  aliases: Uint8Array[];
   contentDigest: ContentDigest | undefined;
 }
 
@@ -2248,7 +2249,7 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
 };
 
 function createBaseForwardRequest_Key(): ForwardRequest_Key {
-  return { hash: new Uint8Array(0), hasAge: false, bornAfter: 0, contentDigest: undefined };
+  return { hash: new Uint8Array(0), hasAge: false, bornAfter: 0, aliases: [], contentDigest: undefined };
 }
 
 export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
@@ -2261,6 +2262,9 @@ export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
     }
     if (message.bornAfter !== 0) {
       writer.uint32(24).uint64(message.bornAfter);
+    }
+    for (const v of message.aliases) {
+      writer.uint32(34).bytes(v!);
     }
     if (message.contentDigest !== undefined) {
       ContentDigest.encode(message.contentDigest, writer.uint32(322).fork()).join();
@@ -2303,6 +2307,14 @@ export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
             }
 
             message.bornAfter = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.aliases.push(reader.bytes());
             continue;
           }
           case 40: {
