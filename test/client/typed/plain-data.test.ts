@@ -77,6 +77,18 @@ test('the metadata of a draft is an object that can be read like a Map', () => {
   assert.deepEqual([...metadata], [['flotilla-version', '2']]);
 });
 
+test('the metadata of a draft can be modified like a Map', () => {
+  const draft = v2.event(PRICED, { id: 1 }, { price: 5 }, { metadata: { old: 'a' } });
+  const metadata = draft.metadata as Map<string, string>;
+  metadata.set('user', 'u7').set('size', 'XL').set('__proto__', 'p');
+  assert.deepEqual([metadata.delete('old'), metadata.delete('old'), metadata.delete('get')], [true, false, false]);
+  const expected = new Map([['flotilla-version', '2']]);
+  const stored = () => v2.encode([draft])[0]?.metadata;
+  assert.deepEqual(stored(), new Map(expected).set('user', 'u7').set('size', 'XL').set('__proto__', 'p'));
+  metadata.clear();
+  assert.deepEqual([metadata.size, stored()], [0, expected]);
+});
+
 test(
   'JSON from another release keeps its version, but copied metadata does not label new data',
   withTestCluster({}, async ({ client }) => {
