@@ -97,8 +97,8 @@ function warnOfAmbiguity(group: string, [first, ...others]: readonly EventKind[]
   warnWithCode(
     'FLOTILLA_ORDER_AMBIGUOUS',
     `consumer group ${group} runs all events of one ${entity} in turn, because ${text} has several parameters and no ` +
-      `orderBy; set orderBy in its definition to '${text.slice(0, text.lastIndexOf('}') + 1)}', or to '${entity}' ` +
-      `to keep this order${more}`,
+      `orderBy; set orderBy in its definition to '${entity}' to keep this order, or to ` +
+      `'${text.slice(0, text.lastIndexOf('}') + 1)}' if the events of one ${entity} may run out of order${more}`,
   );
 }
 
