@@ -314,6 +314,13 @@ export class FlotillaError extends Error {
   readonly retryAfterMs: number | undefined;
   /** Set if the call is known to have had no effect, even though its code is an uncertain one. */
   declare readonly hadNoEffect?: true;
+  /** If a command's idempotency key was used for other aggregates, the receipt of the call that used it. */
+  declare readonly receipt?: {
+    readonly id: string;
+    readonly firstId: string;
+    readonly lastId: string;
+    readonly count: number;
+  };
 
   constructor(
     code: ErrorCode,

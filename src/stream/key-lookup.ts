@@ -1,8 +1,17 @@
 import { runSliced, type TimeSlicer } from '../async/index.js';
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { ERASED_NAMESPACE, type HashedKey, hashesOf, keysIn, producerIdOf } from '../event/index.js';
+import { ERASED_NAMESPACE, type HashedKey, hashesOf, keysIn, producerIdOf, type StoredBatch } from '../event/index.js';
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
-import { batchesOf, digesting, eventIn, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
+import {
+  type BodyReader,
+  batchesOf,
+  digesting,
+  digestingEarlierForm,
+  eventIn,
+  openingBody,
+  openingStoredBatch,
+  type PackedBody,
+} from '../wire/index.js';
 import { deadLettersIn } from './event-checks.js';
 import type { EventIndex } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
@@ -30,7 +39,12 @@ export class KeyLookup {
     if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
     const through = group.state.appliedIndex;
-    return { key, digest, through, found: await this.searchEach(hashesOf(key)) };
+    const found = await this.searchEach(hashesOf(key));
+    if (found === undefined || found.digest === digest || key.digest !== undefined)
+      return { key, digest, through, found };
+    const sent = await runSliced(slices, openingBody(body));
+    const earlier = await runSliced(slices, digestingEarlierForm(sent, (await this.batchOf(found))?.body));
+    return { key, digest: earlier === found.digest ? earlier : digest, through, found };
   }
 
   /** Returns the batch that used a key. It covers every append that was acknowledged before this call. */
@@ -49,16 +63,11 @@ export class KeyLookup {
    * Returns neither if retention has removed it.
    * @internal
    */
-  async originOf({
-    index,
-    firstCounter,
-  }: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<{ namespaces: string[]; timeMs?: number }> {
-    const { group, slices } = this.options;
-    const read = async () => (index <= firstOf(group).index ? [] : await group.read(index, index, 1));
-    const [record] = await retryIfOvertaken(group, read);
-    const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
-    if (record === undefined || batch === undefined) return { namespaces: [] };
-    const body = await runSliced(slices, openingStoredBatch(batch));
+  async originOf(use: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<{ namespaces: string[]; timeMs?: number }> {
+    const { slices } = this.options;
+    const stored = await this.batchOf(use);
+    if (stored === undefined) return { namespaces: [] };
+    const { batch, body, timeMs } = stored;
     const namespaces = new Set(body.namespaces);
     for (const position of deadLettersIn(body)) {
       const { namespace, metadata } = eventIn(batch, body, position);
@@ -67,7 +76,21 @@ export class KeyLookup {
       if (slices.isDue) await slices.next();
     }
     namespaces.delete(ERASED_NAMESPACE);
-    return { namespaces: [...namespaces], timeMs: record.timeMs };
+    return { namespaces: [...namespaces], timeMs };
+  }
+
+  private async batchOf({
+    index,
+    firstCounter,
+  }: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<
+    { batch: StoredBatch; body: BodyReader; timeMs: number } | undefined
+  > {
+    const { group, slices } = this.options;
+    const read = async () => (index <= firstOf(group).index ? [] : await group.read(index, index, 1));
+    const [record] = await retryIfOvertaken(group, read);
+    const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
+    if (record === undefined || batch === undefined) return undefined;
+    return { batch, body: await runSliced(slices, openingStoredBatch(batch)), timeMs: record.timeMs };
   }
 
   /** A leader before 0.5.0 ignores aliases, so a recent key is forwarded with the hash under which it is stored. */

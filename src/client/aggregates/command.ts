@@ -24,7 +24,8 @@ export interface CommandOptions extends CallOptions {
    * return its receipt, whatever `decide` would return. A call that appends nothing does not use up the key.
    *
    * Keys are shared by all aggregates, so include the command and the entity. `receipt.isDuplicate` is true if the key
-   * had been used. If it was used for other aggregates, the call rejects with SEQUENCE_REUSED.
+   * had been used. If it was used for other aggregates, the call rejects with SEQUENCE_REUSED, and the error's
+   * `receipt` is that of the first call.
    */
   readonly idempotencyKey?: string | undefined;
   /**

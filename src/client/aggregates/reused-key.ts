@@ -44,10 +44,12 @@ export async function checkSameCommand(
   const wouldChange = unchanged.some((load) => load.selectsAny(others));
   // A command that creates an entity may generate another id for each retry, and must still get the first receipt.
   const createsEntity = unchanged.some((load) => load.history.count === 0 && load.selectsAny(others));
-  if (isUntouched && wouldChange && !createsEntity && !hasSameData)
-    throw new FlotillaError('SEQUENCE_REUSED', `${USED_ELSEWHERE}; nothing was appended; ${ADVICE}`, {
-      reason: 'IDEMPOTENCY_KEY_REUSED',
+  if (isUntouched && wouldChange && !createsEntity && !hasSameData) {
+    const message = `${USED_ELSEWHERE}, by event ${receipt.id}; nothing was appended; ${ADVICE}`;
+    throw Object.assign(new FlotillaError('SEQUENCE_REUSED', message, { reason: 'IDEMPOTENCY_KEY_REUSED' }), {
+      receipt,
     });
+  }
   if (wouldChange || (isUntouched && decided.length === 0))
     warnOnce(`a command was answered as a duplicate, but it seems that ${USED_ELSEWHERE}; ${ADVICE}`);
 }

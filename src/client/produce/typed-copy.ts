@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { invalidArgument } from '../../base/index.js';
 import { fitsTemplate } from '../../event/index.js';
+import { STRING_TYPE } from '../../wire/index.js';
 import { warnOnce } from '../warnings.js';
 
 /**
@@ -12,12 +13,6 @@ export const ORIGIN_KEYS = ['template', 'timestamp', 'dataVersion', 'hasMetadata
 export type Origin = { readonly [Key in (typeof ORIGIN_KEYS)[number]]?: unknown };
 
 type Copy = Origin & { readonly namespace: string; readonly data?: unknown; readonly metadata?: unknown };
-
-/**
- * The content type of a draft or a typed event whose data is a string. Untyped writers store a string as it is, so
- * readers must not parse it. The typed client recognizes the parameter and stores JSON, as for any other data.
- */
-export const STRING_TYPE = 'text/plain; flotilla=string';
 
 /** The content type of an input, unless it came with a typed event's string or bytes, and those were replaced. */
 export function contentTypeOf(

@@ -1,17 +1,18 @@
 import { isDeepStrictEqual } from 'node:util';
 import { invalidArgument } from '../../base/index.js';
 import { COMPATIBLE_KEY, excerpt, type NewEvent, textsFrom, VERSION_KEY, withDataVersion } from '../../event/index.js';
-import { decodePayload, encodePayload, invalidPayload } from '../../wire/index.js';
+import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { withDefaultOccurrence } from '../default-occurrence.js';
 import { isMetadata, type Metadata, mapOf, recordOf } from '../metadata.js';
 import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
-import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin, STRING_TYPE } from '../produce/typed-copy.js';
+import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
 import { warnOnce, warnWithCode } from '../warnings.js';
 import { mayReturnName } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
+import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { DRAFTS, READ_EVENTS } from './originals.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
@@ -265,13 +266,25 @@ export class EventKind {
     return this.ifValid(event, checksumOf);
   }
 
-  /** Whether the same type and data were passed for a new event and for one that another release has stored. */
-  hasSameContent(sent: NewEvent, { type, data, contentType, metadata }: Event): boolean {
+  /** Whether the same type and data were passed for `sent`, which encodes `input`, and for a stored event. */
+  async hasSameContent(
+    input: EventInput,
+    sent: NewEvent,
+    { type, data, contentType, metadata }: Event,
+  ): Promise<boolean> {
     const defaults = [undefined, this.type, this.template.dottedName];
     if (sent.type !== type && !(defaults.includes(sent.type) && defaults.includes(type))) return false;
     const isSame = (stored: unknown): boolean => this.ifValid(sent, (own) => isDeepStrictEqual(own, stored)) === true;
     // A retry passes either the old arguments or their equivalent in the new version.
-    return [sent.metadata, metadata].some((each) => this.ifValid({ data, contentType, metadata: each }, isSame));
+    if ([sent.metadata, metadata].some((each) => this.ifValid({ data, contentType, metadata: each }, isSame)))
+      return true;
+    const readable = this.ifValid({ data, contentType, metadata }, () => true);
+    if (!readable || versionOf(metadata) !== versionOf(sent.metadata ?? new Map())) return false;
+    const values = { passed: input.data, sent: storedValueOf(sent), stored: storedValueOf({ data, contentType }) };
+    return await differsOnlyInGenerated(values, () => {
+      const again = this.versioned(input, 'event').data;
+      return again && decodePayload(again, storedTypeOf(input));
+    });
   }
 
   tagValuesOf(namespace: string, data: unknown): TagValues {
@@ -317,7 +330,8 @@ export class EventKind {
       warnWithCode(
         'FLOTILLA_COPIED_VERSION',
         `a ${this.template.text} event is stored as version ${this.versions.current}, but may be a draft of version ` +
-          `${version}; create new events with event(), and append stored drafts as whole JSON or with the untyped client`,
+          `${version}; create new events with event(), and append stored drafts as whole JSON ` +
+          'or with the untyped client',
       );
     return current;
   }

@@ -1,6 +1,6 @@
 /**
- * Remembers the drafts and typed events of this process by the objects that a spread of them keeps. Their own properties
- * cannot hold this, because programs compare drafts and derive idempotency keys from their JSON.
+ * Remembers the drafts and typed events of this process by the objects that a spread of them keeps. Their own
+ * properties cannot hold this, because programs compare drafts and derive idempotency keys from their JSON.
  */
 
 export interface OriginalDraft {

@@ -27,7 +27,8 @@ import type { FormAppend } from './event-form.js';
 
 /**
  * Encodes and appends typed events. The stream compares a retry with the stored bytes, which depend on the definitions
- * of the release that sent them. If it reports a difference, this function compares what the callers passed.
+ * of the release that sent them, and on generated defaults. If it reports a difference, this function compares
+ * what the callers passed.
  */
 export async function appendTyped(
   context: ClientContext,
@@ -50,19 +51,26 @@ export async function appendTyped(
     const stored = await eventsOfReceipt(context, receipt, options.signal);
     if (stored === undefined) throw error;
     const sent = toNewEvents(inputs, parent && parseEventId(parent.id, 'event.id'));
-    if (sent.every((event, at) => isSameRequest(catalog, event, stored[at], defaults))) return receipt;
-    throw error;
+    for (const [at, event] of sent.entries())
+      if (!(await isSameRequest(catalog, { input: events[at] as EventInput, sent: event }, stored[at], defaults)))
+        throw error;
+    return receipt;
   }
 }
 
-function isSameRequest(catalog: EventCatalog, sent: NewEvent, stored: Event | undefined, defaults?: Metadata): boolean {
+async function isSameRequest(
+  catalog: EventCatalog,
+  { input, sent }: { readonly input: EventInput; readonly sent: NewEvent },
+  stored: Event | undefined,
+  defaults?: Metadata,
+): Promise<boolean> {
   const kind = catalog.kindAt(sent.namespace);
   if (kind === undefined || stored?.namespace !== sent.namespace) return false;
   const { tags = [], parentId } = sent;
   const derived = kind.derivedTagsOf(sent) ?? [];
   const kept = new Map([...stored.metadata].filter(([key]) => !defaults?.has(key) || sent.metadata?.has(key)));
   return (
-    kind.hasSameContent(sent, stored) &&
+    (await kind.hasSameContent(input, sent, stored)) &&
     tags.every((tag) => derived.includes(tag) || stored.tags.includes(tag)) &&
     // The other release may derive any tag that has a name.
     stored.tags.every((tag) => tags.includes(tag) || nameOf(tag) !== undefined) &&

@@ -1,6 +1,8 @@
+import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { Work } from '../../base/index.js';
 import type { BodyReader } from './batch-body.js';
+import { STRING_TYPE } from './payload.js';
 
 /**
  * The metadata keys that tracing adds to each call. Their values differ between two attempts to append the same events.
@@ -13,7 +15,33 @@ const EVENTS_AT_ONCE = 128;
  * A CRC-32 that identifies a batch's events regardless of their encoding, the order of their metadata and their trace
  * context. It is stored with idempotency keys, so its definition must not change.
  */
-export function* digesting(body: BodyReader): Work<number> {
+export function digesting(body: BodyReader): Work<number> {
+  return digestingForm(body, body);
+}
+
+/**
+ * The digest of the same request in 0.3.0, which gave a draft's string no content type, ignored occurrence times, and
+ * kept the blanks around a CloudEvent's tags. Only `stored`, the batch that first used the key, still has those blanks.
+ */
+export function digestingEarlierForm(body: BodyReader, stored: BodyReader | undefined): Work<number> {
+  return digestingForm(body, {
+    contentTypeOf: (position) =>
+      body.contentTypeOf(position) === STRING_TYPE ? undefined : body.contentTypeOf(position),
+    occurredAtOf: () => undefined,
+    tagsOf: (position) => {
+      const tags = body.tagsOf(position);
+      if (stored?.count !== body.count || !body.metadataOf(position)?.has('ce-id')) return tags;
+      const padded = stored.tagsOf(position);
+      const trimmed = new Set(padded?.map((tag) => tag.replace(/^ +| +$/g, '')));
+      return isDeepStrictEqual(trimmed, new Set(tags)) ? padded : tags;
+    },
+  });
+}
+
+function* digestingForm(
+  body: BodyReader,
+  form: Pick<BodyReader, 'contentTypeOf' | 'tagsOf' | 'occurredAtOf'>,
+): Work<number> {
   let digest = 0;
   for (let position = 0; position < body.count; position++) {
     const data = body.dataOf(position);
@@ -25,8 +53,8 @@ export function* digesting(body: BodyReader): Work<number> {
     const fields = [
       body.namespaceOf(position),
       body.typeOf(position),
-      body.contentTypeOf(position),
-      body.tagsOf(position) ?? [],
+      form.contentTypeOf(position),
+      form.tagsOf(position) ?? [],
       metadata,
       parent?.counter,
       parent?.actor,
@@ -34,7 +62,7 @@ export function* digesting(body: BodyReader): Work<number> {
       delayMs,
       data.byteLength,
     ];
-    const occurredAt = body.occurredAtOf(position);
+    const occurredAt = form.occurredAtOf(position);
     if (occurredAt !== undefined) fields.push(occurredAt);
     digest = crc32(JSON.stringify(fields), digest);
     // Skip empty data: zlib resets the checksum if it is given an empty buffer with no backing memory.

@@ -2,6 +2,12 @@ import { Packr } from 'msgpackr';
 import { type FlotillaError, invalidArgument, isStackOverflow, messageOf } from '../../base/index.js';
 import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.js';
 
+/**
+ * The content type of a draft or a typed event whose data is a string. Untyped writers store a string as it is, so
+ * readers must not parse it. The typed client recognizes the parameter and stores JSON, as for any other data.
+ */
+export const STRING_TYPE = 'text/plain; flotilla=string';
+
 /** Converts between values and bytes. Both methods may throw any error if the input cannot be converted. */
 interface Codec {
   encode(value: unknown): Uint8Array;
