@@ -11,7 +11,7 @@ export const IsRegistered = events.aggregate('/customers/{customer}', {
 
 /** This aggregate selects events by tag, so it covers all customers. */
 const IsEmailTaken = events.aggregate(
-  { tags: ['email'] },
+  { tags: ['email'], params: [] },
   { initial: () => false, evolve: { '/customers/{customer}/registered': () => true } },
 );
 

@@ -16,7 +16,7 @@ export const Product = events.aggregate('/products/{sku}', {
 export type Product = StateOf<typeof Product>;
 
 export const Bought = events.aggregate(
-  { tags: ['buyer', 'sku'] },
+  { tags: ['buyer', 'sku'], params: [] },
   {
     initial: () => 0,
     evolve: {
