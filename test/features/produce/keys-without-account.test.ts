@@ -5,6 +5,7 @@ import type { FlotillaClient, Receipt } from '../../../src/client/index.js';
 import { open } from '../../../src/node/index.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withCluster } from '../../support/processes/cluster.js';
+import { versionIsActive } from '../erasure/fixture.js';
 
 const pay = (client: FlotillaClient, idempotencyKey: string, data = idempotencyKey): Promise<Receipt> =>
   client.append([{ namespace: '/payments', data }], { idempotencyKey });
@@ -55,6 +56,7 @@ test(
     try {
       const local = stores.map((store) => store.connect({ followLeader: false }));
       const remote = nodes.map(({ address }) => cluster.client({ hosts: address, followLeader: false }));
+      for (const client of remote) await versionIsActive(client);
       for (const client of [...local, ...remote]) await pay(client, 'connected');
       const pairs = local.flatMap((one) => remote.map((other) => [one, other]));
       for (const [at, pair] of pairs.entries()) await Promise.all(pair.map((client) => pay(client, String(at))));
