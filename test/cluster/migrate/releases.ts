@@ -9,7 +9,7 @@ import { COMMAND } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 import { releaseBuild, releasedClient } from '../compat/release-build.js';
 
-export type Release = 'a8c31cb' | 'ad8c9e0' | '9d5ed7a' | '1e824f7' | 'current';
+export type Release = 'a8c31cb' | 'ad8c9e0' | '9d5ed7a' | '1e824f7' | 'd3fca2f' | 'current';
 
 export async function launch(release: Release, nodes: readonly ClusterNode[]): Promise<void> {
   const program = release === 'current' ? COMMAND : join(await releaseBuild(release), 'cli/flotilla.cjs');
