@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { missEvent } from '../../test/cluster/compat/version-6-calls.js';
+import { unpack } from '../../test/migrate/fixtures.js';
 import { Receiver } from '../../test/support/clients/receiver.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
 import { CommandProcess } from '../../test/support/processes/command-process.js';
@@ -81,6 +84,25 @@ const ONLINE_0_3 = [
   ],
 ];
 
+/** Commands that were added in 0.4.0. They run after `ONLINE_0_3`, in its stream. */
+const ONLINE_0_4 = [
+  [
+    'import exported --name old --json',
+    'imports list --json',
+    'imports delete old --yes --json',
+    'stream definitions --json',
+    'erasures export --output erasures',
+    'erasures apply --erasures erasures --yes --json',
+  ],
+  [
+    'set r --cron @yearly --time-zone Europe/Berlin -n /due -d x',
+    ...['trigger r', 'pause r', 'show r', 'resume r', 'list', 'delete r'],
+  ].map((words) => `recurring ${words} --json`),
+  ['replay replayed', 'drop dropped --yes'].flatMap((words) =>
+    ['group', 'projection'].map((noun) => `${noun} missed ${words} --json`),
+  ),
+];
+
 /** Commands that print nothing until the webhook's first delivery has failed. */
 const EVENTUAL = /^(webhook attempts|group parked|\w+ jobs list)/;
 
@@ -143,7 +165,7 @@ export class JsonKeys {
   /** Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
   async online(cluster: Cluster): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
-    const { FlotillaClient } = await importBuilt<typeof import('../../src/client/index.js')>(
+    const { FlotillaClient, defineEvents } = await importBuilt<typeof import('../../src/client/index.js')>(
       this.root,
       'src/client/index.js',
     );
@@ -163,6 +185,10 @@ export class JsonKeys {
       await jobs.append([{ namespace: '/jobs/now' }, { namespace: '/jobs/later', delayMs: 3_600_000 }]);
       await jobs.projection('p', { glob: '/jobs/*' }).seek('1.1');
       await this.runAll(cluster, withUrl(ONLINE_0_3), [...options, '--stream', 'jobs']);
+      if (!this.commands.includes('recurring')) return;
+      await jobs.typed(defineEvents({ '/members/{id}/joined': { tags: () => ({ plan: 'free' }) } })).migrate();
+      for (const name of ['replayed', 'dropped']) await missEvent(jobs, name);
+      await this.runAll(cluster, ONLINE_0_4, [...options, '--stream', 'jobs']);
     } finally {
       await client.close();
       await receiver.stop();
@@ -186,6 +212,9 @@ export class JsonKeys {
     await mkdir(folder);
     await writeFile(join(folder, 'config.yaml'), CONTEXTS, { mode: 0o600 });
     await this.runAll(cluster, OFFLINE, []);
+    unpack('d3fca2f/bucket', folder);
+    const bucket = pathToFileURL(join(folder, 'bucket')).href;
+    await this.runAll(cluster, [['backups list --json', 'backups verify --json']], [bucket]);
   }
 
   /** Requires a stopped multi-node cluster. */

@@ -73,5 +73,6 @@ test('events with occurrence times are kept from 0.3.0, also after a purge', asy
   for (const record of [stored, withPurgedPayload(stored, [payload], logIndex(9))]) {
     assert.equal(versionRequiredByRecord(record), 6);
     await assert.rejects(receivedBy('0.3.0', record), { code: 'UPGRADE_NEEDED' });
+    assert.deepEqual(await receivedBy('0.4.0', record), record);
   }
 });

@@ -12,8 +12,8 @@ import { FIXTURES, toArray } from './fixtures.js';
 export interface ExpectedStream {
   readonly nextCounter: number;
   readonly lastId: string;
-  readonly settings: { readonly writer?: string | null };
-  readonly globs: Readonly<Record<string, number>>;
+  readonly settings?: { readonly writer?: string | null };
+  readonly globs?: Readonly<Record<string, number>>;
   readonly producers?: Readonly<Record<string, number>>;
   readonly pending?: Readonly<Record<string, readonly string[]>>;
   readonly undelivered?: Readonly<Record<string, readonly string[]>>;
@@ -58,9 +58,24 @@ export interface ExpectedDerived {
   readonly aggregates?: readonly ExpectedAggregate[];
 }
 
+export interface ExpectedNode {
+  readonly port: number;
+  readonly args: readonly string[];
+}
+
+/** A named import of `rows.csv`, which has imported `events` events so far. */
+export interface ExpectedCsv {
+  readonly args: readonly string[];
+  readonly row: string;
+  readonly glob: string;
+  readonly events: number;
+}
+
 export interface Expected {
   readonly release: string;
-  readonly nodes: readonly { readonly port: number; readonly args: readonly string[] }[];
+  readonly nodes: readonly ExpectedNode[];
+  /** A node that lacks its cluster key, and must not start. */
+  readonly needsKey?: ExpectedNode;
   readonly beforeStart?: readonly string[];
   readonly afterStart?: readonly string[];
   readonly webhookPort?: number;
@@ -72,11 +87,17 @@ export interface Expected {
   readonly derived?: Readonly<Record<string, ExpectedDerived>>;
   /** tagged.ts defines the other keys. */
   readonly tagged?: Readonly<Record<string, { readonly purged?: readonly string[] }>>;
+  /** version-6.ts defines the keys. */
+  readonly version6?: Readonly<Record<string, object>>;
+  readonly bucket?: { readonly key?: string; readonly histories: readonly { readonly id: string }[] };
+  readonly csv?: ExpectedCsv;
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
 }
 
-const CHECKED_KEYS =
-  'release nodes beforeStart afterStart webhookPort access worker embedded streams derived tagged'.split(' ');
+const CHECKED_KEYS = [
+  ...['release', 'nodes', 'needsKey', 'beforeStart', 'afterStart', 'webhookPort', 'embedded'],
+  ...['access', 'worker', 'streams', 'derived', 'tagged', 'version6', 'bucket', 'csv'],
+];
 
 export function expectedOf(fixture: string): Expected {
   const expected = JSON.parse(readFileSync(join(FIXTURES, `${fixture}.json`), 'utf8')) as Expected;
@@ -122,15 +143,15 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
   const parent = info.ancestors?.at(-1);
   const actual = {
     ...info,
-    // A restore skips counters, so compare the one at which its gap starts.
-    ...(parent && { nextCounter: parent.lastCounter + 1 }),
+    // If no event follows the gap that a restore has left, compare the counter at which the gap starts.
+    ...(parent?.nextCounter === info.nextCounter && { nextCounter: parent.lastCounter + 1 }),
     ...summaryOf(events),
     attributesSha256: digest(
       json.map((each) => JSON.stringify([each.parentId, each.type, each.contentType, each.metadata])),
     ),
     timestampsSha256: digest(json.map(({ timestamp }) => timestamp)),
     namespaces: (await toArray(client.namespaces())).length,
-    globs: await byKey(expected.globs, async (glob) => (await toArray(client.read({ glob }))).length),
+    globs: await byKey(expected.globs ?? {}, async (glob) => (await toArray(client.read({ glob }))).length),
     producers: await byKey(expected.producers ?? {}, async (name) => (await client.openProducer(name)).lastSequence),
     groups: await Promise.all(groups),
     channels: await client.channels(),
@@ -143,6 +164,11 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
 /** Asserts deep equality, but allows extra keys in `actual`. */
 export function assertContains(actual: unknown, expected: unknown): void {
   assert.deepEqual(restricted(actual, expected), expected);
+}
+
+/** Converts dates to the strings that the JSON files hold. */
+export function asJson(value: unknown): unknown {
+  return JSON.parse(JSON.stringify(value));
 }
 
 function restricted(actual: unknown, shape: unknown): unknown {

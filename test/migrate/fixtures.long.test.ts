@@ -1,25 +1,32 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { appendFileSync, cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
 import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
+import { copyOf } from '../storage/fixture.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { flotilla } from '../support/processes/command-process.js';
+import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { until } from '../support/until.js';
+import { assertHistories, assertUploaded } from './bucket.js';
 import { assertDerived, assertDerivedAgain } from './derived.js';
 import {
   assertContains,
   assertDelivers,
+  assertNoOtherKeys,
   assertStream,
   type Expected,
+  type ExpectedCsv,
+  type ExpectedNode,
   type ExpectedStream,
   expectedOf,
 } from './expected.js';
 import { FIXTURES, filesIn, toArray, Unpacked } from './fixtures.js';
 import { assertTagged, assertTaggedAgain } from './tagged.js';
+import { assertVersion6, assertVersion6Again } from './version-6.js';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {
@@ -49,20 +56,29 @@ for (const name of archives) {
 
   test(`the fixture ${name} opens with all its data, accepts new events and reopens`, async (context) => {
     const fixture = new Unpacked(context, name);
+    await assertHistories(fixture, expected);
     await start(fixture, expected);
     const access = expected.access === undefined ? {} : await assertAccess(fixture, expected);
     const connect: Connect = (stream) => fixture.client({ ...access, stream });
     const written = await assertAndAppend(fixture, connect, expected);
 
-    await Promise.all(fixture.nodes.map((node) => node.kill()));
+    await crash(context, fixture);
     assertPurged(fixture, expected);
     for (const { actor } of fixture.nodes)
       assert.deepEqual((await verifyNode({ dataDir: fixture.dataDir, actor })).damages, []);
     await fixture.start();
     await assertReopened(connect, expected, written);
+    await assertUploaded(fixture, connect('default'), expected);
   });
 
-  const { embedded } = expected;
+  const { embedded, needsKey } = expected;
+  if (needsKey !== undefined)
+    test(`the fixture ${name} does not start without its cluster key`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      addNode(fixture, needsKey);
+      await assert.rejects(fixture.start(), /Add --cluster-key FILE, or add --insecure to run unsecured/);
+    });
+
   if (embedded === undefined) continue;
   test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
@@ -76,9 +92,9 @@ for (const name of archives) {
 
 /** Checks all streams, appends an event to each, and returns their events. */
 async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Expected): Promise<Map<string, unknown>> {
-  const { streams, derived = {}, tagged = {}, webhookPort } = expected;
-  // A stream whose counters depend on the time of the test is described only in `derived` or `tagged`.
-  const names = Object.keys({ ...streams, ...derived, ...tagged });
+  const { streams, derived = {}, tagged = {}, version6 = {}, csv, webhookPort } = expected;
+  // A stream whose counters depend on the time of the test is described only in the other sections.
+  const names = Object.keys({ ...streams, ...derived, ...tagged, ...version6 });
   assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), names.toSorted());
   const written = new Map<string, unknown>();
   for (const stream of names) {
@@ -92,8 +108,10 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
       await assertUndelivered(fixture, client, contents, webhookPort);
       await (await client.openProducer(producerOf(contents))).append([NEW_EVENT]);
       const { nextCounter, ancestors } = await client.stream();
-      assert.equal(nextCounter, (ancestors?.at(-1) ?? contents).nextCounter + 1);
+      assert.equal(nextCounter, Math.max(ancestors?.at(-1)?.nextCounter ?? 0, contents.nextCounter) + 1);
     }
+    await assertVersion6(client, version6[stream] ?? {});
+    if (csv !== undefined && stream === 'default') await assertFileImport(fixture, client, csv);
     written.set(stream, await eventsOf(client));
   }
   return written;
@@ -105,9 +123,10 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     assert.deepEqual(await eventsOf(client), events);
     await assertDerivedAgain(client, expected.derived?.[stream] ?? {});
     await assertTaggedAgain(client, expected.tagged?.[stream] ?? {});
+    await assertVersion6Again(client, expected.version6?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
-    assertContains((await client.stream()).settings, contents.settings);
+    if (contents.settings !== undefined) assertContains((await client.stream()).settings, contents.settings);
     const producer = await client.openProducer(producerOf(contents));
     assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
   }
@@ -119,26 +138,52 @@ function assertPurged({ dataDir }: Unpacked, { tagged = {} }: Expected): void {
       assert.ok(!readFileSync(join(dataDir, file)).includes(text), `${file} contains erased data`);
 }
 
+async function assertFileImport(fixture: Unpacked, client: FlotillaClient, csv: ExpectedCsv): Promise<void> {
+  const { args, row, glob, events, ...others } = csv;
+  assertNoOtherKeys(others);
+  const notes = async (): Promise<string[]> => (await toArray(client.read({ glob }))).map((event) => event.text());
+  const before = await notes();
+  assert.equal(before.length, events);
+  appendFileSync(join(fixture.folder, 'rows.csv'), row);
+  await run(fixture, [...args, '-p', String(fixture.nodes[0]?.port)]);
+  assert.deepEqual(await notes(), [...before, row.split(',')[1]]);
+}
+
 async function start(fixture: Unpacked, { nodes, beforeStart, afterStart }: Expected): Promise<void> {
-  const run = async (args: readonly string[]): Promise<void> => {
-    const { code, stderr } = await flotilla(args, { cwd: fixture.folder });
-    assert.equal(code, 0, stderr);
-  };
-  if (beforeStart !== undefined) await run(beforeStart);
-  for (const { port, args } of nodes) {
-    const isImplied = (arg: string | undefined): boolean => arg === '-d' || arg === '-A';
-    const further = args.filter((arg, at) => !isImplied(arg) && !isImplied(args[at - 1]));
-    fixture.addNode(
-      port,
-      further.map((arg) => (arg === 'cluster.key' ? join(fixture.folder, arg) : arg)),
-    );
-  }
+  if (beforeStart !== undefined) await run(fixture, beforeStart);
+  for (const node of nodes) addNode(fixture, node);
   await fixture.start();
-  if (afterStart !== undefined) await run([...afterStart, '-p', String(nodes[0]?.port)]);
+  if (afterStart !== undefined) await run(fixture, [...afterStart, '-p', String(nodes[0]?.port)]);
+}
+
+/** The nodes run in this process and cannot be killed, so this puts back their files from before the shutdown. */
+async function crash(context: TestContext, fixture: Unpacked): Promise<void> {
+  const copy = await copyOf(context, fixture.folder);
+  await fixture.stop();
+  rmSync(fixture.folder, { recursive: true });
+  cpSync(copy, fixture.folder, { recursive: true });
+}
+
+function addNode(fixture: Unpacked, { port, args }: ExpectedNode): void {
+  const isImplied = (arg: string | undefined): boolean => arg === '-d' || arg === '-A';
+  const further = args.filter((arg, at) => !isImplied(arg) && !isImplied(args[at - 1]));
+  fixture.addNode(port, withAbsolutePaths(fixture, further), EmbeddedNode);
+}
+
+async function run(fixture: Unpacked, args: readonly string[]): Promise<void> {
+  const { code, stderr } = await flotilla(withAbsolutePaths(fixture, args), { cwd: fixture.folder });
+  assert.equal(code, 0, stderr);
+}
+
+function withAbsolutePaths({ folder, bucketUrl }: Unpacked, args: readonly string[]): string[] {
+  return args.map((arg) => {
+    if (arg === 'file:///proc/self/cwd/bucket') return bucketUrl;
+    return arg.endsWith('.key') ? join(folder, arg) : arg;
+  });
 }
 
 function producerOf({ settings, producers = {} }: ExpectedStream): string {
-  return settings.writer ?? Object.keys(producers)[0] ?? 'newcomer';
+  return settings?.writer ?? Object.keys(producers)[0] ?? 'newcomer';
 }
 
 async function eventsOf(client: FlotillaClient): Promise<unknown> {

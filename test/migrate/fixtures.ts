@@ -2,40 +2,45 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { type ClientOptions, FlotillaClient } from '../../src/client/index.js';
 import { ClusterNode } from '../support/processes/cluster-node.js';
 import { ROOT } from '../support/processes/command-process.js';
+import { scratchRoot } from '../support/scratch-root.js';
 import { until } from '../support/until.js';
 
 export const FIXTURES = join(ROOT, 'test', 'fixtures');
 
+/** `name` is a release and an archive, such as `a8c31cb/killed`. */
+export function unpack(name: string, folder: string): void {
+  execFileSync('tar', ['-xzf', join(FIXTURES, `${name}.tar.gz`), '--no-same-owner', '-C', folder]);
+}
+
 /** A temporary directory with an unpacked fixture, and the nodes and clients that use it. */
 export class Unpacked {
-  readonly folder = mkdtempSync(join(tmpdir(), 'flotilla-fixture-'));
+  readonly folder = mkdtempSync(join(scratchRoot(), 'flotilla-fixture-'));
   readonly dataDir = join(this.folder, 'data');
+  readonly bucketUrl = pathToFileURL(join(this.folder, 'bucket')).href;
   readonly nodes: ClusterNode[] = [];
   private readonly clients: FlotillaClient[] = [];
 
-  /** `name` is a release and an archive, such as `a8c31cb/killed`. */
   constructor(context: TestContext, name: string) {
-    execFileSync('tar', ['-xzf', join(FIXTURES, `${name}.tar.gz`), '--no-same-owner', '-C', this.folder]);
+    unpack(name, this.folder);
     context.after(async () => {
-      await Promise.all(this.clients.map((client) => client.close()));
-      await Promise.all(this.nodes.map((node) => node.kill()));
+      await this.stop();
       rmSync(this.folder, { recursive: true, force: true });
     });
   }
 
   /** Adds the node with the next actor id, without starting it. */
-  addNode(port: number, further: readonly string[] = []): ClusterNode {
+  addNode(port: number, further: readonly string[] = [], Node = ClusterNode): ClusterNode {
     const actor = this.nodes.length + 1;
     const logPath = join(this.folder, `node-${actor}.log`);
     // The default HTTP ports of the fixtures lie in the range that other tests use.
     const args = ['--http-port', '0', ...further];
-    const node = new ClusterNode({ actor, port, dataDir: this.dataDir, peers: [], args, logPath });
+    const node = new Node({ actor, port, dataDir: this.dataDir, peers: [], args, logPath });
     this.nodes.push(node);
     return node;
   }
@@ -51,6 +56,11 @@ export class Unpacked {
       await until(`node ${node.actor} is ready`, isReady, { state: () => node.lastLogLines() });
     });
     await Promise.all(starts);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.clients.splice(0).map((client) => client.close()));
+    await Promise.all(this.nodes.map((node) => node.close()));
   }
 
   client(options: ClientOptions = {}): FlotillaClient {

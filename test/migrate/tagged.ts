@@ -9,7 +9,7 @@ import {
   type ReadOptions,
 } from '../../src/client/index.js';
 import { until } from '../support/until.js';
-import { assertContains, assertNoOtherKeys, digest } from './expected.js';
+import { asJson, assertContains, assertNoOtherKeys, digest } from './expected.js';
 import { toArray } from './fixtures.js';
 
 /** All other keys are compared with the projection's `info()`. */
@@ -82,7 +82,7 @@ export async function assertTaggedAgain(client: FlotillaClient, tagged: Expected
     await assert.rejects(client.append(other, { idempotencyKey: key }), { code: 'SEQUENCE_REUSED' });
   }
   for (const { id, ...expected } of schedules) assert.deepEqual({ state: await client.scheduledState(id) }, expected);
-  if (erasures !== undefined) assertContains(JSON.parse(JSON.stringify(await toArray(client.erasures()))), erasures);
+  if (erasures !== undefined) assertContains(asJson(await toArray(client.erasures())), erasures);
   for (const id of erased) await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
 
   const typed = client.typed(billing);

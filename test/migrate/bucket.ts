@@ -1,0 +1,35 @@
+/** Checks the `bucket` section of a fixture's expected data, which describes a continuous backup. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import type { FlotillaClient } from '../../src/client/index.js';
+import { listBackupHistories, verifyBackupHistory } from '../../src/offline/index.js';
+import { assertContains, assertNoOtherKeys, type Expected } from './expected.js';
+import type { Unpacked } from './fixtures.js';
+
+function locationOf({ bucketUrl, folder }: Unpacked, key?: string): { url: string; backupKey: string | undefined } {
+  return { url: bucketUrl, backupKey: key && join(folder, key) };
+}
+
+/** Call this before a restore or a node changes the bucket. */
+export async function assertHistories(fixture: Unpacked, { bucket }: Expected): Promise<void> {
+  if (bucket === undefined) return;
+  const { key, histories, ...others } = bucket;
+  assertNoOtherKeys(others);
+  assertContains(await listBackupHistories(locationOf(fixture, key)), histories);
+}
+
+/** Stops the node. It must have continued the last history or, after a restore, started its successor. */
+export async function assertUploaded(fixture: Unpacked, client: FlotillaClient, expected: Expected): Promise<void> {
+  const { bucket, beforeStart } = expected;
+  if (bucket === undefined) return;
+  const { nextCounter } = await client.stream();
+  assert.deepEqual((await client.backupStatus()).problems, []);
+  await fixture.stop();
+  const location = locationOf(fixture, bucket.key);
+  const isRestored = beforeStart !== undefined;
+  assert.equal((await listBackupHistories(location)).length, bucket.histories.length + Number(isRestored));
+  const { id, replaces, damages, streams } = await verifyBackupHistory(location);
+  assert.deepEqual(damages, []);
+  assert.equal(isRestored ? replaces : id, bucket.histories.at(-1)?.id);
+  assert.equal(streams.find(({ stream }) => stream === 'default')?.lastCounter, nextCounter - 1);
+}
