@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { VERSION_4, VERSION_5 } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
+import { VERSION_4, VERSION_5, VERSION_6 } from '../../../src/base/index.js';
+import type { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 import { useStream } from './stream-calls.js';
 import { useVersion4 } from './version-4-calls.js';
 import { useVersion5 } from './version-5-calls.js';
+import { useBackupStatus, useVersion6 } from './version-6-calls.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -17,10 +18,13 @@ export interface Roles {
   readonly version: number;
   /** Returns a client that only talks to `caller`. */
   readonly connect: (stream: string) => FlotillaClient;
+  /** From the same release as that client. */
+  readonly defineEvents: typeof defineEvents;
 }
 
 /** Triggers every relayed call between two of three nodes. Most go from `caller` to `leader`, a few the other way. */
-export async function relayEveryCall({ caller, leader, bystander, version, connect }: Roles): Promise<void> {
+export async function relayEveryCall(roles: Roles): Promise<void> {
+  const { caller, leader, bystander, version, connect } = roles;
   await using client = connect('default');
   // A drained node gets no new streams, so both start on the caller. Balancing then moves one of them.
   for (const { actor } of [bystander, leader]) await client.drainMember(actor);
@@ -36,6 +40,10 @@ export async function relayEveryCall({ caller, leader, bystander, version, conne
   await useStream(relayed, `http://127.0.0.1:${caller.port + 1000}/v1/streams/remote`);
   if (version >= VERSION_4) await useVersion4(relayed, `http://127.0.0.1:${caller.port + 1000}/v1`);
   if (version >= VERSION_5) await useVersion5(relayed);
+  if (version >= VERSION_6) {
+    await useVersion6(relayed, roles.defineEvents);
+    await useBackupStatus(relayed, 'remote');
+  }
   await until('the leader reports the lag', async () =>
     (await client.stream()).replicas.every(({ lag }) => lag !== null),
   );

@@ -47,7 +47,11 @@ export async function releaseBuild(commit: string): Promise<string> {
   return cached;
 }
 
-/** The client class of a release, with the current types. */
+/** The `flotilla/client` entry point of a release, with the current types. */
+export async function releasedClientModule(commit: string): Promise<typeof client> {
+  return await importBuilt<typeof client>(await releaseBuild(commit), 'src/client/index.js');
+}
+
 export async function releasedClient(commit: string): Promise<typeof client.FlotillaClient> {
-  return (await importBuilt<typeof client>(await releaseBuild(commit), 'src/client/index.js')).FlotillaClient;
+  return (await releasedClientModule(commit)).FlotillaClient;
 }

@@ -21,7 +21,7 @@ import { toArray } from './to-array.js';
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 const STREAMS = ['whole', 'trimmed'];
 
-for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
+for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7', 'd3fca2f'])
   for (const isSecure of [false, true])
     test(
       `${release} backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,
@@ -69,6 +69,7 @@ for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7'])
           await until('the append is accepted', () => post(stream, name));
           await manager.webhook(name).create({ url: 'http://127.0.0.1:1/', glob: '/none' });
           await useGroup(app, name);
+          if ('recurring' in manager) await useImportAndSchedule(manager, name);
           if (!hasSnapshots) return;
           await useProjection(app, name);
           await until('a load starts from the snapshot', async () => (await replayed(app, name)) === 0);
@@ -118,6 +119,13 @@ async function useProjection(client: FlotillaClient, name: string): Promise<void
   await client.projection(name, { glob: `/app/${name}` }).run(() => stop.abort(), { signal: stop.signal });
 }
 
+async function useImportAndSchedule(client: FlotillaClient, name: string): Promise<void> {
+  await client.import(name, async function* () {
+    yield { cursor: 1, event: { namespace: '/history', occurredAt: '2020-01-01T09:00:00Z' } };
+  });
+  await client.recurring(name).set({ everyMs: 86_400_000, event: { namespace: '/due' } });
+}
+
 /** Loads the two events of {@link useGroup} as an aggregate, and returns how many were not in a snapshot. */
 async function replayed(client: FlotillaClient, name: string): Promise<number> {
   let events = 0;
@@ -146,6 +154,8 @@ async function contentsOf(client: FlotillaClient): Promise<object> {
     events: (await toArray(client.read())).map((event) => event.toJSON()),
     groups: (await client.groups()).map(({ name, parked }) => [name, parked]),
     webhooks: (await client.webhooks()).map(({ name, createdBy }) => [name, createdBy]),
+    imports: await client.imports(),
+    schedules: (await client.recurringSchedules()).map(({ name, event }) => [name, event]),
     projections: (await client.projections()).map(({ name }) => name),
   };
 }

@@ -11,11 +11,12 @@ import { isCompressed } from '../../../src/event/index.js';
 import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
-import { releaseBuild, releasedClient } from './release-build.js';
+import { releaseBuild, releasedClient, releasedClientModule } from './release-build.js';
 import { useStream } from './stream-calls.js';
 import { toArray } from './to-array.js';
 import { useVersion4 } from './version-4-calls.js';
 import { useVersion5 } from './version-5-calls.js';
+import { useVersion6 } from './version-6-calls.js';
 
 const EVENT = { namespace: '/a', data: 'text' };
 
@@ -98,6 +99,7 @@ for (const release of releases()) {
       await useStream(features, `${api}/streams/features`);
       if (!isBefore020) await useVersion4(features, api);
       if (!isBefore020 && release !== '9d5ed7a') await useVersion5(features);
+      if ('recurring' in features) await useVersion6(features, (await releasedClientModule(release)).defineEvents);
       await assertCommandsWork(cluster, release, 'features');
     }),
   );

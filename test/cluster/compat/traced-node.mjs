@@ -4,6 +4,9 @@ import { appendFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
+// Without a cluster key, these calls are made only after the call for managers found nothing, so NOT_FOUND counts too.
+const FALLBACKS = ['schedule.cancel', 'recurring.pause', 'recurring.resume', 'recurring.delete'];
+
 const dist = join(process.env.TRACED_ROOT, 'dist');
 const load = (path) => import(pathToFileURL(join(dist, path)).href);
 const trace = (line) => appendFileSync(process.env.TRACE_PATH, `${line}\n`);
@@ -24,9 +27,7 @@ RelayedCalls.prototype[method] = function (name, answer) {
       return send(...args);
     };
     return answer(caller, relay).catch((error) => {
-      // Without a cluster key, this call is made only after "schedule.cancelManaged" found nothing, so trace a
-      // NOT_FOUND too.
-      if (name === 'schedule.cancel' && error.code === 'NOT_FOUND') trace(`${relay.from} ${name}`);
+      if (FALLBACKS.includes(name) && error.code === 'NOT_FOUND') trace(`${relay.from} ${name}`);
       throw error;
     });
   });

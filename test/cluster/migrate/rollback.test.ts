@@ -16,6 +16,10 @@ import { toArray } from '../compat/to-array.js';
 import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
 
 const EVENT = { namespace: '/a', data: 'x' };
+const FORMAT = guardedFor({ format: 1 }, SUPPORTED_VERSIONS.highest).format;
+const TOO_NEW = new RegExp(`identity has format ${FORMAT}`);
+/** A migrated directory has format 2 until the activation. */
+const MIGRATED = new RegExp(`identity has format [2${FORMAT}]`);
 
 test(
   'a node is not migrated while a8c31cb runs on a peer, and cannot be rolled back afterwards',
@@ -31,8 +35,8 @@ test(
     await killAll(cluster);
     await start(cluster, 'current');
     await node.kill();
-    await assertRefused(cluster, 'a8c31cb', node, /identity has format [24]/);
-    await assertRefused(cluster, 'ad8c9e0', node, /identity has format [24]/);
+    await assertRefused(cluster, 'a8c31cb', node, MIGRATED);
+    await assertRefused(cluster, 'ad8c9e0', node, MIGRATED);
     await start(cluster, 'current', [node]);
     assert.deepEqual(await cluster.equalDumps(), events);
   }),
@@ -92,7 +96,7 @@ test(
     await start(cluster, 'current');
     await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
-    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 4/);
+    await assertRefused(cluster, 'ad8c9e0', two, TOO_NEW);
   }),
 );
 
@@ -100,6 +104,7 @@ test(
 const ROLLBACKS = [
   ['9d5ed7a', VERSION_4, VERSION_5, /manifest has format 3/, /snapshot has format 4/],
   ['1e824f7', VERSION_5, VERSION_6, /manifest has format 4/, /snapshot has format 5/],
+  ['d3fca2f', VERSION_6, VERSION_6 + 1, /manifest has format 5/, /snapshot has format 6/],
 ] as const;
 
 for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
@@ -108,6 +113,7 @@ for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
     withCluster({ nodes: 2 }, async (cluster) => {
       const [one, two] = [cluster.node(1), cluster.node(2)];
       const client = cluster.client();
+      const hasNext = next <= SUPPORTED_VERSIONS.highest;
       await start(cluster, release);
       await versionActive(two, version);
       await two.kill();
@@ -124,9 +130,11 @@ for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
       const verify = () => new CommandProcess(process.execPath, command).result();
       await backUp({ client, stream: 'default', directory });
       assert.equal((await verify()).code, 0);
-      const folder = await BackupFolder.open(directory);
-      await folder.writeManifest(guardedFor(folder.requireManifest(), next));
-      assert.match((await verify()).stderr, manifest);
+      if (hasNext) {
+        const folder = await BackupFolder.open(directory);
+        await folder.writeManifest(guardedFor(folder.requireManifest(), next));
+        assert.match((await verify()).stderr, manifest);
+      }
 
       await killAll(cluster);
       await start(cluster, release);
@@ -138,7 +146,8 @@ for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
       );
       assert.equal((await client.group('held').info()).paused, true);
       assert.equal((await client.projection('totals').info()).checkpoint, id);
-      await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), checkpoint);
+      const restoring = restoreInto({ client, backupDirectory: directory, stream: 'copy' });
+      await (hasNext ? assert.rejects(restoring, checkpoint) : restoring);
       for (const node of [one, two])
         assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_damage_found_total 0$/m);
 
@@ -146,8 +155,8 @@ for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
       await start(cluster, 'current');
       await versionActive(two, SUPPORTED_VERSIONS.highest);
       await two.kill('SIGTERM');
-      await assertRefused(cluster, release, two, /identity has format 4/);
-      await start(cluster, 'current', [two]);
+      if (hasNext) await assertRefused(cluster, release, two, TOO_NEW);
+      await start(cluster, hasNext ? 'current' : release, [two]);
       assert.equal((await cluster.equalDumps()).length, 2);
     }),
   );
