@@ -9,3 +9,6 @@ export const VERSION_5 = 5;
 
 /** The cluster version of release 0.4.0. */
 export const VERSION_6 = 6;
+
+/** The cluster version of release 0.5.0. */
+export const VERSION_7 = 7;

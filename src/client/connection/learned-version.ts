@@ -1,9 +1,14 @@
-import { FlotillaError, UNKNOWN_VERSION, VERSION_4, VERSION_5, VERSION_6 } from '../../base/index.js';
+import { FlotillaError, UNKNOWN_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
 import { ActiveVersion, FEATURES, type Feature, versionHas } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
 
 /** The first release that supports each cluster version. Earlier releases do not report a version. */
-const RELEASES: Readonly<Record<number, string>> = { [VERSION_4]: '0.2.0', [VERSION_5]: '0.3.0', [VERSION_6]: '0.4.0' };
+const RELEASES: Readonly<Record<number, string>> = {
+  [VERSION_4]: '0.2.0',
+  [VERSION_5]: '0.3.0',
+  [VERSION_6]: '0.4.0',
+  [VERSION_7]: '0.5.0',
+};
 
 export type VersionReport = Pick<proto.ListMembersResponse, 'activeVersion' | 'highestVersion'>;
 

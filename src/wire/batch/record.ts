@@ -13,6 +13,7 @@ import {
   VERSION_4,
   VERSION_5,
   VERSION_6,
+  VERSION_7,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
@@ -343,11 +344,12 @@ export interface Checkpoint extends LogOrigin {
  * checkpoint is sent before the records, so the later formats make a node without that cluster version reject the
  * records instead of misreading them.
  */
-export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4, version6: 5 } as const;
+export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4, version6: 5, version7: 6 } as const;
 const LINE_END = 0x0a;
 
 /** The format in which to send the checkpoint of a backup that requires a cluster version. */
 export function checkpointFormatOf(version: number): number {
+  if (version >= VERSION_7) return CHECKPOINT_FORMATS.version7;
   if (version >= VERSION_6) return CHECKPOINT_FORMATS.version6;
   if (version >= VERSION_5) return CHECKPOINT_FORMATS.version5;
   return version >= VERSION_4 ? CHECKPOINT_FORMATS.version4 : CHECKPOINT_FORMATS.plain;
@@ -385,6 +387,6 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   throw new FlotillaError(
     'FOREIGN_NODE',
     `a snapshot has format ${String(format)}; ` +
-      `this version reads formats 1 to ${CHECKPOINT_FORMATS.version6}: use a newer Flotilla`,
+      `this version reads formats 1 to ${CHECKPOINT_FORMATS.version7}: use a newer Flotilla`,
   );
 }
