@@ -98,7 +98,7 @@ export async function assertVersion6Again(client: FlotillaClient, expected: Expe
   for (const { name, count } of imports) if (name !== FILE_IMPORT) assert.equal(counts.get(name), count + 1);
   for (const group of [limited?.group, waiting?.group, holding?.group, passed?.name])
     if (group !== undefined)
-      await until(`${group} has nothing pending`, async () => (await client.group(group).info()).lag === 0);
+      assertContains(await client.group(group).info(), { name: group, parked: 0, postponed: 0, missed: 0 });
 }
 
 async function assertRepeatable(client: FlotillaClient, expected: ExpectedVersion6): Promise<void> {
