@@ -101,6 +101,11 @@ export function isOfHistory(stored: StoredCheckpoint, status: Status): boolean {
   return ancestor !== undefined && isShared(ancestor, stored.generation, stored.position);
 }
 
+/** Prefers Flotilla's copy of the same position, because the stored actor is arbitrary if the event had been removed. */
+export function positionOf({ position }: StoredCheckpoint, status: Status): string {
+  return counterOf(position) === counterOf(status.checkpoint) ? status.checkpoint : position;
+}
+
 /** A generation is a log index, so past the shared log the same number can stand for another rebuild. */
 function isShared({ lastCounter, lastIndex }: proto.StreamAncestor, generation: number, position: string): boolean {
   return counterOf(position) <= lastCounter && generation <= lastIndex;
@@ -220,13 +225,13 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     if (isPartial && own.position !== '' && !isReplaying(status)) throw new ForeignCheckpoint(status, own);
     // An emptied database lacks the events that the replay leaves out.
     if (stored === undefined && isReplaying(status)) throw new ForeignCheckpoint(status, { ...status, position: '' });
-    if (own?.generation === generation) return { position: own.position, isFresh: false };
+    if (own?.generation === generation) return { position: positionOf(own, status), isFresh: false };
     if (pending === 'seek') return { position: checkpoint, isFresh: false };
     if (pending === 'rebuild' || stored === undefined) return { position: '', isFresh: true };
     // A database backup taken before a seek is still valid, because it contains exactly the events up to its
     // checkpoint.
     if (own !== undefined && own.generation >= (details?.baseGeneration ?? generation))
-      return { position: own.position, isFresh: false };
+      return { position: positionOf(own, status), isFresh: false };
     throw new ForeignCheckpoint(status, stored);
   }
 }

@@ -1,7 +1,7 @@
 import type { ClientContext } from '../connection/retry-state.js';
 import type { FilterInfo } from '../read/filter-options.js';
 import type { ReadOptions } from '../read/read-options.js';
-import { findEvent, positionBefore, type Status } from './projection-info.js';
+import { findEvent, type Status } from './projection-info.js';
 
 /**
  * Finds the last event in a range that `wanted` matches, if the projection's stored filter has not yet grown to match
@@ -27,6 +27,6 @@ export async function findUnselected(
   const { event } = await findEvent(context, { ...status, filter }, '', { backwards: true, ...range });
   if (event === undefined) return undefined;
   // Different patterns can match the same namespace.
-  const same = await findEvent(context, status, positionBefore(event.counter), { ...range, endAt: event.id });
+  const same = await findEvent(context, status, '', { ...range, startAt: event.id, endAt: event.id });
   return same.event === undefined ? event.id : undefined;
 }

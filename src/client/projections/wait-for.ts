@@ -4,7 +4,7 @@ import { BackOff } from '../connection/back-off.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import { isOfHistory, parseStored } from './checkpoints.js';
+import { isOfHistory, parseStored, positionOf } from './checkpoints.js';
 import type { Definition } from './epoch.js';
 import { isStarting, type LocalInstance, localInstancesOf } from './local-instances.js';
 import {
@@ -222,7 +222,7 @@ class Wait {
     const stored = parseStored(loaded.value);
     this.storeProblem = "the checkpoint in the application's database is behind";
     const isCurrent = stored?.generation === status.generation && isOfHistory(stored, status);
-    return isCurrent ? stored.position : undefined;
+    return isCurrent ? positionOf(stored, status) : undefined;
   }
 
   private get instances(): LocalInstance[] {

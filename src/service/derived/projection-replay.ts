@@ -2,8 +2,8 @@
  * A replay is a seek to the first missed event, after which instances leave out the events that the ledger lists as
  * settled. The ordinary checkpoint therefore makes it resumable and exactly once.
  */
-import { actorId, counter, FlotillaError, LIMITS } from '../../base/index.js';
-import { compileNamespaces, type Event, formatEventId, Ordering, patternsOf } from '../../event/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { compileNamespaces, type Event, Ordering, patternsOf } from '../../event/index.js';
 import {
   type Coverage,
   checkpointCounter,
@@ -16,6 +16,7 @@ import { outcomesIn, type Stream } from '../../stream/index.js';
 import { compileStoredFilter, filterToProto, type proto } from '../../wire/index.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection } from './projection-access.js';
+import { checkpointThrough } from './projection-checkpoints.js';
 import { ConcurrentChange } from './projection-conflicts.js';
 import { compactedAt, coverageAt, missedEventOf, passedBy, revised } from './projection-growth.js';
 
@@ -69,7 +70,7 @@ function obstacleTo(
 
 export function changesCoverage({ growth, coverage, checkpoint: current }: Projection, checkpoint: string): boolean {
   const { wanted, ledger, replay } = coverage ?? {};
-  if (checkpoint < current && (ledger ?? replay) !== undefined) return true;
+  if (checkpointCounter(checkpoint) < checkpointCounter(current) && (ledger ?? replay) !== undefined) return true;
   return (
     (growth ?? wanted) !== undefined || checkpointCounter(checkpoint) >= (ledger?.until ?? Number.POSITIVE_INFINITY)
   );
@@ -88,7 +89,7 @@ export async function commitWithCoverage(
   const { missed } = projection;
   let coverage = coverageAt(stream, projection, reached, missed !== undefined);
   // The application's database was restored from a backup, which the ledger does not describe.
-  if (checkpoint < projection.checkpoint && !isReplaying(projection))
+  if (checkpointCounter(checkpoint) < checkpointCounter(projection.checkpoint) && !isReplaying(projection))
     coverage = revised(projection, { exactAfter: stream.state.lastCounter });
   if (startsReplay && (await startReplay(stream, projection, coverage, reached))) return;
   if (startsReplay || missed === undefined) coverage = { ...coverage, wanted: undefined };
@@ -120,7 +121,7 @@ async function startReplay(
     action: 'begin',
     ...{ name, epoch, filter, incarnation: stream.group.incarnation },
     pending: 'seek',
-    checkpoint: position === 0 ? '' : formatEventId({ counter: counter(position), actor: actorId(1) }),
+    checkpoint: await checkpointThrough(stream, position),
     // An earlier backup of the application's database lacks the replayed events.
     base: stream.state.appliedIndex + 1,
     coverage: { ...coverage, wanted: undefined, replay, ledger: withEntries(coverage.ledger, [handled, 'reopen']) },

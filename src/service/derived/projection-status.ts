@@ -3,6 +3,7 @@ import type { ProjectionHealth } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { ancestryOf } from '../streams/streams.js';
+import { reportedCheckpoint } from './projection-checkpoints.js';
 import { defersCommits, isTracking, type ProjectionLeases } from './projection-leases.js';
 import { replayStatusOf } from './projection-replay.js';
 
@@ -35,7 +36,17 @@ export interface LeaseContext extends StreamContext {
 }
 
 /** Builds the status. If the recipient holds the lease, also renews it so that a slow commit does not use it up. */
-export function statusFor(context: LeaseContext, projection: Projection, recipient?: string): ProjectionStatus {
+export async function statusFor(
+  context: LeaseContext,
+  projection: Projection,
+  recipient?: string,
+): Promise<ProjectionStatus> {
+  // The other fields are read before waiting, so that they describe one state.
+  const status = storedStatus(context, projection, recipient);
+  return { ...status, checkpoint: await reportedCheckpoint(context.stream, projection) };
+}
+
+function storedStatus(context: LeaseContext, projection: Projection, recipient?: string): ProjectionStatus {
   const { stream, leases, view } = context;
   const { name, filter, generation, pending, checkpoint, epoch, instance, leaseMs } = projection;
   const { incarnation } = stream.projectionMonitor.sharesHistory(projection) ? stream.group : projection;
@@ -56,7 +67,7 @@ export function statusFor(context: LeaseContext, projection: Projection, recipie
 
 /** Like {@link statusFor}, but also searches for the next unhandled event. */
 export async function statusWithHealth(context: LeaseContext, projection: Projection): Promise<ProjectionStatus> {
-  const status = statusFor(context, projection);
+  const status = await statusFor(context, projection);
   if (status.details === undefined) return status;
   const health = await context.stream.projectionMonitor.healthOf(projection, status.instance !== '');
   // The search may have found that the failed events no longer exist.

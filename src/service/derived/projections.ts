@@ -20,6 +20,7 @@ import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } fro
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
+import { reportedCheckpoint } from './projection-checkpoints.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
 import { defersCommits, isTracking, type LeaseOptions, ProjectionLeases } from './projection-leases.js';
@@ -122,14 +123,15 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   const found = find();
   requireResumable(stream, found, grown ?? wanted);
   // This instance would handle the events after the checkpoint a second time.
-  if (isReplaying(found) && request.replays === undefined) return { ...statusFor(context, found), instance: '' };
+  if (isReplaying(found) && request.replays === undefined)
+    return { ...(await statusFor(context, found)), instance: '' };
   const isOwn = leases.isOwn(found, instance);
   if (isOwn) leases.renew(found);
   if (isOwn || !(leases.isLeased(found) || projections.hasRemnant(name))) await leases.assign(found, instance, leaseMs);
   const acquired = find();
   // A concurrent change may have replaced the filter.
   if (acquired.generation !== found.generation || acquired.filter !== found.filter) throw new ConcurrentChange(name);
-  return statusFor(context, acquired, instance);
+  return await statusFor(context, acquired, instance);
 }
 
 async function automaticReplayOf(
@@ -200,20 +202,21 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), epoch);
   await leases.checkOwners([find()]);
   const found = find();
-  if (!leases.isOwn(found, instance)) return statusFor(context, found, instance);
+  if (!leases.isOwn(found, instance)) return await statusFor(context, found, instance);
   requireResumable(stream, found);
   leases.renew(found);
   await leases.claim(found);
+  const checkpoint = await reportedCheckpoint(stream, found);
   if (found.epoch === epoch) {
     // A renewal can overtake a deferred commit with a newer report.
     if (isTracking(view)) reportBatch(stream, found, request);
-    if (request.commit?.expected === found.checkpoint) await commit(context, found, request.commit, isDeferrable);
+    if (request.commit?.expected === checkpoint) await commit(context, found, request.commit, isDeferrable);
     if (isTracking(view) && request.failure !== undefined) await reportFailure(stream, found, request.failure);
   }
   await stream.checkpoints.record(find(), release);
   if (release)
     await stream.projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
-  return statusFor(context, find(), instance);
+  return await statusFor(context, find(), instance);
 }
 
 /** Whether the request only moves the checkpoint, may be deferred, and matches the applied state. */
@@ -286,7 +289,7 @@ async function show(context: LeaseContext, request: proto.GetProjectionRequest):
   const found = find();
   const missed = await missedEventOf(stream, found);
   const projection = { ...found, ...(missed && { missed }) };
-  return isWaiting ? statusFor(context, projection) : await statusWithHealth(context, projection);
+  return isWaiting ? await statusFor(context, projection) : await statusWithHealth(context, projection);
 }
 
 async function list(context: LeaseContext): Promise<ProjectionStatus[]> {
