@@ -31,9 +31,9 @@ export class MemoryCluster {
     this.clients = new LocalClients(this.network.channelOf());
   }
 
-  static async start(options: MemoryClusterOptions): Promise<MemoryCluster> {
+  static async start(options: MemoryClusterOptions, firstActor = 1): Promise<MemoryCluster> {
     requireRealTimers();
-    const hosts = await hostsOf(options);
+    const hosts = await hostsOf(options, firstActor);
     const cluster = new MemoryCluster(hosts);
     try {
       for (const host of hosts) await cluster.boot(host);
@@ -128,7 +128,7 @@ export class MemoryCluster {
   }
 }
 
-async function hostsOf(options: MemoryClusterOptions): Promise<MemoryHost[]> {
+async function hostsOf(options: MemoryClusterOptions, firstActor: number): Promise<MemoryHost[]> {
   requireKnownKeys(options, ['nodes', 'flags'], 'options');
   const { nodes = 1, flags } = options;
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
@@ -139,7 +139,7 @@ async function hostsOf(options: MemoryClusterOptions): Promise<MemoryHost[]> {
       advertise,
       port: 0,
       threads: 0,
-      'actor-id': index + 1,
+      'actor-id': firstActor + index,
       'peer-addr': addresses.filter((other) => other !== advertise),
       // In-process callers are not rate limited.
       'rate-limit': undefined,

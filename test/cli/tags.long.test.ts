@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { toArray } from '../cluster/compat/to-array.js';
+import { firstBatchId } from '../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { flotilla } from '../support/processes/command-process.js';
 
@@ -30,7 +31,7 @@ test(
     const run = runnerOf(cluster);
     await run('produce -n /1 --tag b --tag a --if-none-tag a');
     await run('produce --ndjson --tag a', { stdin: '{"namespace":"/2","tags":["c"]}\n' });
-    await run('produce -n /3 --if-none-tag b --after 1.1');
+    await run(`produce -n /3 --if-none-tag b --after ${firstBatchId(1)}`);
     assert.match(await run('produce -n /4 --if-none-tag none --if-none-tag c', { code: 5 }), /in \/2 violates/);
     assert.match(await run(`produce -n /4 --if-none-of ${QUERY}`, { code: 5 }), /in \/3 violates/);
     for (const [line, message] of [
@@ -43,7 +44,7 @@ test(
 
     assert.deepEqual(eventsIn(await run('consume --json')), ['/1 a,b', '/2 a,c', '/3 ']);
     assert.match(await run('consume --tag a --tag c'), /^\nEventId: \d+\nNamespace: \/2\nTags: a, c\n/);
-    assert.match(await run('get 1.1'), /Tags: a, b\n/);
+    assert.match(await run(`get ${firstBatchId(1)}`), /Tags: a, b\n/);
     assert.deepEqual(eventsIn(await run('consume --json -g tagged --tag c -l 1')), ['/2 a,c']);
     for (const line of ['consume --tag a:*', 'erase --tag a:* --dry-run']) {
       const { code, stderr } = await cluster.command(cluster.node(1), line.split(' '));

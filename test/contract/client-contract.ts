@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { defineEvents, type FlotillaClient, FlotillaError } from '../../src/client/index.js';
 import type { Store } from '../../src/node/index.js';
 import { Receiver } from '../support/clients/receiver.js';
+import { FUTURE_ID } from '../support/ids.js';
 import { textsOf } from '../support/in-memory.js';
 import { until } from '../support/until.js';
 
@@ -47,7 +48,10 @@ export const CLIENT_CONTRACT: Record<string, Body> = {
   },
 
   'bad requests fail with their error codes and append nothing': async (client, connect) => {
-    await assert.rejects(client.get('999.1'), (error) => error instanceof FlotillaError && error.code === 'NOT_FOUND');
+    await assert.rejects(
+      client.get(FUTURE_ID),
+      (error) => error instanceof FlotillaError && error.code === 'NOT_FOUND',
+    );
     await fails(client.deleteStream('missing'), 'NOT_FOUND');
     await using lost = connect({ stream: 'missing' });
     await fails(lost.produce({ namespace: '/a' }), 'NOT_FOUND');

@@ -9,12 +9,14 @@ import { EventIndex } from '../../src/stream/event-index/index.js';
 import { IndexView } from '../../src/stream/event-index/index-view.js';
 import { toArray } from '../cluster/compat/to-array.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
+import { firstBatchId } from '../support/ids.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
 import { until } from '../support/until.js';
 
-const ROOT = '1.1';
+const ROOT = firstBatchId(1);
 const glob = '/people/*';
-const IDS = { ann: '2.1', bob: '3.1' };
+/** Set by `populate`. */
+const IDS = { ann: '', bob: '' };
 
 /** Returns something that contains the name of each person whose events it found. */
 type ReadPath = (client: FlotillaClient, stage: string) => Promise<unknown>;
@@ -128,10 +130,11 @@ async function populate(client: FlotillaClient): Promise<void> {
     }));
   await client.produce({ namespace: '/root' });
   // A read by id uses the index only if the record has many events.
-  await client.append([
+  const joined = await client.append([
     ...both('/people', { type: 'joined' }),
     ...Array.from({ length: 20 }, () => ({ namespace: '/other' })),
   ]);
+  [IDS.ann = '', IDS.bob = ''] = joined.ids();
   // The index has no copies of large events.
   await client.append(both('/photos', { data: 'x'.repeat(20_000) }));
   await client.append(both('/reminders', { delayMs: 3_600_000 }));

@@ -7,12 +7,12 @@ import { DEFAULT_GROUP } from '../../src/stream/index.js';
 import { encodeMembership, sealRecord } from '../../src/wire/index.js';
 
 /** Copies a stopped single node, and gives the copy a second voter that is lost. That is cheaper than a cluster. */
-export async function copyAsSurvivor(from: string, dataDir: string): Promise<void> {
+export async function copyAsSurvivor(from: string, dataDir: string, actor = 1): Promise<void> {
   cpSync(from, dataDir, { recursive: true });
-  const storage = await openFolder(await memberFolder({ dataDir, actor: 1 }));
+  const storage = await openFolder(await memberFolder({ dataDir, actor }));
   const { tail, memberships } = storage.group(DEFAULT_GROUP).recovered;
   const { voters, members, ...rest } = latestOf(memberships);
-  const lost = { actor: actorId(2), instance: '2'.repeat(32) };
+  const lost = { actor: actorId(actor + 1), instance: '2'.repeat(32) };
   const payload = encodeMembership({ ...rest, voters: [...voters, lost.actor], members: [...members, lost] });
   const header = { term: tail.term, eventCount: 0, payloadBytes: payload.byteLength };
   const record = sealRecord(tail, { kind: 'configuration', ...header }, (target) => target.set(payload));

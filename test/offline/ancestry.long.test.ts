@@ -221,7 +221,7 @@ test('a repair keeps the gap if its record is unreadable, and a list applies to 
 
 test(
   'a recovery applies the erasures that its survivor missed, and new members serve both sides of the gap',
-  withEmbeddedCluster({ nodes: 3 }, async (cluster) => {
+  withEmbeddedCluster({ pristine: 'the recovery must create the only gap', nodes: 3 }, async (cluster) => {
     const [ann, before] = [new Person(), cluster.client()];
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const list = join(cluster.dataDir, '..', 'erasures.jsonl');

@@ -15,7 +15,9 @@ import {
   verifyNode,
 } from '../../src/offline/index.js';
 import { toArray } from '../cluster/compat/to-array.js';
+import { FIRST_ACTOR } from '../support/ids.js';
 import { until } from '../support/until.js';
+import '../support/varied-ids.js';
 import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-fixture.js';
 import { assertEqualsModel, assertPosition, type Entry, EVERYTHING, History, ids } from './history-model.js';
 import { runNode } from './rescue-fixture.js';
@@ -206,7 +208,10 @@ export class World {
     await this.stop();
     const selection = { backupDirectory, point, erasures, retention };
     const { retained, readable } = this.history;
-    for (const { streams } of [await previewRestore(selection), await restoreFrom({ dataDir, actor: 1, ...selection })])
+    for (const { streams } of [
+      await previewRestore(selection),
+      await restoreFrom({ dataDir, actor: FIRST_ACTOR, ...selection }),
+    ])
       assert.deepEqual(
         streams.map((each) => [each.firstCounter, each.lastCounter, each.readableEvents]),
         [[counterOf(retained[0]?.id), this.lastCounter, readable.length]],
@@ -224,10 +229,10 @@ export class World {
   async leaveReplica(): Promise<void> {
     const [{ dataDir }, path] = [this.running ?? assert.fail(), this.newPath()];
     await this.stop();
-    assert.deepEqual((await verifyNode({ dataDir, actor: 1 })).damages, []);
-    const { events, lastCounter, loss } = await salvageStream({ dataDir, actor: 1, stream: 'default' });
+    assert.deepEqual((await verifyNode({ dataDir, actor: FIRST_ACTOR })).damages, []);
+    const { events, lastCounter, loss } = await salvageStream({ dataDir, actor: FIRST_ACTOR, stream: 'default' });
     assert.deepEqual([events, lastCounter, loss.missing], [this.history.retained.length, this.lastCounter, []]);
-    await copyAsSurvivor(dataDir, path);
+    await copyAsSurvivor(dataDir, path, FIRST_ACTOR);
     this.survivors.push({ path, history: this.history.clone() });
     await this.start(dataDir);
   }
@@ -239,7 +244,7 @@ export class World {
     this.history = survivor.history;
     const { streams, unusedErasures } = await recoverSurvivor({
       dataDir: survivor.path,
-      actor: 1,
+      actor: FIRST_ACTOR,
       erasures: this.chooseList(),
     });
     assert.deepEqual([streams?.[0]?.lastCounter, unusedErasures], [this.lastCounter, undefined]);
@@ -278,7 +283,10 @@ export class World {
   }
 
   private async start(dataDir: string): Promise<void> {
-    const { client, stop } = await runNode(this.context, dataDir, { 'segment-bytes': '1MiB' });
+    const { client, stop } = await runNode(this.context, dataDir, {
+      'actor-id': `${FIRST_ACTOR}`,
+      'segment-bytes': '1MiB',
+    });
     this.running = { dataDir, client: client(), stop };
     // This waits for cluster version 6.
     await this.client.erase({ tags: ['nobody'] }, { dryRun: true, maxEvents: 0 });

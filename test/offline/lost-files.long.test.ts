@@ -106,7 +106,7 @@ async function holdsEvents(t: TestContext, { dataDir }: Cluster, count: number |
 
 test(
   'a node with peers resyncs if every file of its journal is gone',
-  withEmbeddedCluster({}, async (cluster, t) => {
+  withEmbeddedCluster({ pristine: 'the crash fixtures work on the files of node 1' }, async (cluster, t) => {
     const { dataDir } = cluster;
     const image = await crashImage(t, cluster, dataDir);
     const events = await eventsOf(cluster);
@@ -123,7 +123,7 @@ test(
 
 test(
   'a node with peers replaces a deleted replica, and rejoins without its identity and data',
-  withEmbeddedCluster({}, async (cluster, t) => {
+  withEmbeddedCluster({ pristine: 'the crash fixtures work on the files of node 1' }, async (cluster, t) => {
     await cluster.client().createStream('a');
     await cluster.client({ stream: 'a' }).produce({ namespace: '/a' });
     await holdsEvents(t, cluster, 1);

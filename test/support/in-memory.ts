@@ -1,12 +1,38 @@
-import { createTestCluster, type TestCluster, type TestClusterOptions } from '../../src/testing/index.js';
+import type { TestCluster, TestClusterOptions } from '../../src/testing/index.js';
+import { MemoryCluster } from '../../src/testing/memory-cluster.js';
+import { firstActorOf, type IdOptions } from './ids.js';
+import './varied-ids.js';
+
+/** Like `createTestCluster`, but with varied ids. Its methods take a node's actor id, or its number from 1. */
+export async function startTestCluster({
+  pristine,
+  ...options
+}: TestClusterOptions & IdOptions = {}): Promise<TestCluster> {
+  const firstActor = firstActorOf({ pristine });
+  const cluster = await MemoryCluster.start(options, firstActor);
+  const actorOf = (node: number): number => (node < firstActor ? firstActor + node - 1 : node);
+  return {
+    client: cluster.connect(),
+    connect: (settings) => cluster.connect(settings),
+    leader: (stream) => cluster.leader(stream),
+    kill: (node) => cluster.kill(actorOf(node)),
+    restart: (node) => cluster.restart(actorOf(node)),
+    partition: (nodes) => cluster.partition(nodes.map(actorOf)),
+    heal: () => cluster.heal(),
+    advanceTime: (ms) => cluster.advanceTime(ms),
+    now: () => cluster.now(),
+    close: () => cluster.close(),
+    [Symbol.asyncDispose]: () => cluster.close(),
+  };
+}
 
 /** Wraps a test body and passes it a new in-memory cluster. */
 export function withTestCluster(
-  options: TestClusterOptions,
+  options: TestClusterOptions & IdOptions,
   body: (cluster: TestCluster) => Promise<void>,
 ): () => Promise<void> {
   return async () => {
-    await using cluster = await createTestCluster(options);
+    await using cluster = await startTestCluster(options);
     await body(cluster);
   };
 }

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConsumerGroup, Delivery } from '../../src/client/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { Receiver } from '../support/clients/receiver.js';
+import { FUTURE_ID } from '../support/ids.js';
 import { textsOf, withTestCluster } from '../support/in-memory.js';
 import { until } from '../support/until.js';
 
@@ -142,7 +143,7 @@ test(
     assert.deepEqual(states, ['due', 'cancelled', 'due', 'due', 'due', 'pending']);
     await assert.rejects(client.cancelScheduled(due), { code: 'NOT_FOUND', reason: 'ALREADY_DUE' });
     await assert.rejects(client.cancelScheduled(cancelled), { code: 'NOT_FOUND', reason: 'ALREADY_CANCELLED' });
-    await assert.rejects(client.scheduledState('999.1'), { code: 'NOT_FOUND', message: /not found$/ });
+    await assert.rejects(client.scheduledState(FUTURE_ID), { code: 'NOT_FOUND', message: /not found$/ });
   }),
 );
 

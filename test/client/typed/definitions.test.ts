@@ -6,6 +6,7 @@ import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import { escapeParameter, unescapeParameter } from '../../../src/client/typed/parameter-escaping.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { fc } from '../../support/fast-check.js';
+import { idAt } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { shop as bare } from './shop.js';
@@ -86,7 +87,7 @@ test(
     await client.typed(v1).produce({ namespace: '/orders/1/placed', data: { euros: 1 } });
     await client.typed(v3).produce({ namespace: '/orders/2/placed', data: { cents: 5, customer: 'ann' }, tags: ['x'] });
     await client.produce(placed('3'));
-    const { metadata } = await client.typed(v3).get('3.1');
+    const { metadata } = await client.typed(v3).get(await idAt(client, 3));
     await client.typed(v3).produce(v3.event(PAID, { id: '3' }, undefined, { type: 'own', metadata }));
     assert.deepEqual(
       (await toArray(client.read())).map((event) => [event.type, event.tags, event.metadata.get('flotilla-version')]),

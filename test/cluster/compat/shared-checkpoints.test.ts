@@ -14,7 +14,7 @@ import { toArray } from './to-array.js';
 
 test(
   'earlier releases back up shared checkpoints, and 0.3.0 restores the last one of a stopped projection',
-  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ pristine: 'releases before 0.4.0 cannot back up a gap', nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const cwd = dirname(cluster.dataDir);
     const client = cluster.client();

@@ -6,6 +6,7 @@ import { WebSocket } from 'ws';
 import type { Event, FlotillaClient, ReadOptions } from '../../../src/client/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { start as run } from '../../features/derived/fixture.js';
+import { firstBatchId } from '../../support/ids.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { start, versionActive } from '../migrate/releases.js';
 import { releasedClient } from './release-build.js';
@@ -46,7 +47,7 @@ for (const release of ['a8c31cb', 'ad8c9e0', '9d5ed7a']) {
       if (release === 'a8c31cb') return;
 
       await compare({ channel: 'tagged' });
-      assert.equal((await old.get('8.1')).text(), '7');
+      assert.equal((await old.get(firstBatchId(8))).text(), '7');
       const expected = ['7', '57', '107', '157'];
       await client.group('tagged', { tags }).create();
       const delivered: string[] = [];

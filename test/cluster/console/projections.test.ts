@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import type { Event } from '../../../src/client/index.js';
+import { shortId } from '../../../web/ui/format.js';
 import { Database, fill, retain, start } from '../../features/derived/fixture.js';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { MARKUP } from '../../support/browser/tab.js';
+import { firstBatchId, ordinalOf } from '../../support/ids.js';
 
 describe('projections in the console', () => {
   const { cluster, open } = consoleFixture({ nodes: 1, isEmbedded: true });
@@ -20,12 +22,12 @@ describe('projections in the console', () => {
     await tab.link('Projections').click();
     await tab.sees('No projections');
     await fill(client, '/orders/1', 5);
-    await client.produce({ namespace: '/orders/2', data: 'the bad order' });
+    const bad = shortId((await client.produce({ namespace: '/orders/2', data: 'the bad order' })).id);
     await fill(client, '/orders/3', 4);
     const rows = new Set<number>();
     const handle = (events: Event[]): void => {
       if (events.some(({ namespace }) => namespace === '/orders/2')) throw new Error(`no such customer ${MARKUP}`);
-      for (const { counter } of events) rows.add(counter);
+      for (const counter of events.map(ordinalOf)) rows.add(counter);
     };
     context.after(start(client.projection('totals', { glob: '/orders/*' }), handle, { onError: () => undefined }).stop);
     await tab.sees(/Failing\s+5\s/, tab.row('totals'));
@@ -37,7 +39,7 @@ describe('projections in the console', () => {
     await tab.sees('None between retries. Last attempt', tab.card('Details'));
     await tab.sees(/Namespace\s+\/orders\/2/, tab.card('Failure'));
     await tab.sees(`no such customer ${MARKUP}`, tab.card('Failure'));
-    await tab.link('6.1', tab.card('Failure')).click();
+    await tab.link(bad, tab.card('Failure')).click();
     await tab.sees('the bad order', tab.dialog);
     await tab.button('Close').click();
     await tab.checkAccessibility();
@@ -45,7 +47,7 @@ describe('projections in the console', () => {
     await tab.sees('this event in /orders/2 and', tab.dialog);
     await tab.submit(undefined);
     await tab.sees(/Running.*Lag\s+0\s/s);
-    await tab.sees(/Skipped events\s+6\.1/, tab.card('Details'));
+    await tab.sees(new RegExp(`Skipped events\\s+${bad}`), tab.card('Details'));
     assert.deepEqual([...rows], [1, 2, 3, 4, 5, 7, 8, 9, 10]);
   });
 
@@ -80,15 +82,15 @@ describe('projections in the console', () => {
     await projection.waitFor();
     await using tab = await open('#/streams/rebuilt/projections/search');
     await tab.submit('Rebuild');
-    await tab.sees(/Catching up.*75%\s+3 of 4 events.*1 event from 4\.1/s);
+    await tab.sees(new RegExp(`Catching up.*75%\\s+3 of 4 events.*1 event from ${shortId(firstBatchId(4))}`, 's'));
     await tab.checkAccessibility();
     proceed.abort();
     await tab.sees(/Running.*Lag\s+0\s/s);
 
     await tab.submit('Seek', { 'Continue after event': MARKUP });
     await tab.sees('is not an event id', tab.dialog);
-    await tab.submit(undefined, { 'Continue after event': '2.1' });
-    await tab.sees('continues after event 2.1');
+    await tab.submit(undefined, { 'Continue after event': shortId(firstBatchId(2)) });
+    await tab.sees(`continues after event ${shortId(firstBatchId(2))}`);
     await projection.waitFor();
     assert.deepEqual(handled, [1, 2, 3, 4, 1, 2, 3, 4, 3, 4]);
 

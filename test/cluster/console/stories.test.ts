@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import type { Locator } from 'playwright-core';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { MARKUP, PHONE } from '../../support/browser/tab.js';
+import { idAt } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;
@@ -126,7 +127,7 @@ describe('jobs and entities in the console', () => {
     assert.equal(await tab.card(order).getByRole('listitem').count(), 3);
     await tab.sees(MARKUP);
     await tab.checkAccessibility();
-    await tab.go('#/streams/orders/events?event=2.1');
+    await tab.go(`#/streams/orders/events?event=${await idAt(client, 2)}`);
     await tab.button('Entity timeline').click();
     await tab.sees('placed', tab.card(other));
   });
@@ -143,7 +144,7 @@ describe('jobs and entities in the console', () => {
     await tab.button('Apply').click();
     await until('one event is left', async () => (await tab.page.locator('td time').count()) === 1);
     await tab.sees(/2023/, tab.page.locator('td time'));
-    await tab.go('#/streams/history/events?event=1.1');
+    await tab.go(`#/streams/history/events?event=${await idAt(client, 1)}`);
     await tab.sees(/Occurred\s+2023-05-01/, tab.card('Details'));
     await tab.button('Entity timeline').click();
     await tab.sees(/booked.*2023.*user\s+u7.*moved.*2023.*later.*user\s+u8/s, tab.card('/bookings/1'));
@@ -159,7 +160,7 @@ describe('jobs and entities in the console', () => {
     const [, due = '', cancelled = ''] = (await client.append(events)).ids();
     await client.cancelScheduled(cancelled);
     await until('the reminder is due', async () => (await client.scheduledState(due)) === 'due');
-    await using tab = await open('#/streams/timers/events?event=3.1');
+    await using tab = await open(`#/streams/timers/events?event=${await idAt(client, 3)}`);
     await tab.sees('Cancelled', tab.card('Details'));
     await tab.button('Entity timeline').click();
     await tab.sees('archived', tab.card('/orders/7'));

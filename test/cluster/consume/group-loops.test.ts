@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
+import { idAt } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -171,7 +172,7 @@ test(
     const member = group.run(({ event }) => seen.push(event.text()), { signal: stop.signal });
     await until('the group has caught up', async () => (await group.info()).lag === 0);
     assert.deepEqual([seen, (await group.info()).skipped], [['18', '19', '20'], 17]);
-    await group.reset({ after: '18.1' });
+    await group.reset({ after: await idAt(client, 18) });
     await until('the group has caught up again', async () => (await group.info()).lag === 0);
     stop.abort();
     await member;

@@ -90,7 +90,15 @@ test(
     const { dataDir, nodes } = await copiesOf(context, cluster, [original], args);
     await assertStopsAsCopy(nodes[0]);
 
-    const recovery = await flotilla(['cluster', 'recover', '-d', dataDir, '-A', '1', '--yes-lose-events']);
+    const recovery = await flotilla([
+      'cluster',
+      'recover',
+      '-d',
+      dataDir,
+      '-A',
+      `${original.actor}`,
+      '--yes-lose-events',
+    ]);
     assert.equal(recovery.code, 0, recovery.stderr);
     args.splice(0, 2, '--no-webhooks');
     nodes[0].start();
@@ -139,7 +147,7 @@ test(
     for (const node of nodes) {
       rmSync(join(pathOf(dataDir, node), 'groups'), { recursive: true });
       // Without this file, a copy learns its original's address only from the other members.
-      if (node.actor > 1) rmSync(join(pathOf(dataDir, node), 'known-members'));
+      if (node !== cluster.node(1)) rmSync(join(pathOf(dataDir, node), 'known-members'));
       await assertStopsAsCopy(node);
     }
     await assertUnharmed(cluster);

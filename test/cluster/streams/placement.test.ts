@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -14,12 +15,12 @@ test(
     for (const stream of ['a', 'b', 'c']) {
       const { actorIds } = await client.createStream(stream, { replicas: 1 });
       const producer = connect({ stream });
-      if (!actorIds.includes(3)) for (let count = 0; count < 8; count++) await producer.produce(event);
+      if (!actorIds.includes(FIRST_ACTOR + 2)) for (let count = 0; count < 8; count++) await producer.produce(event);
     }
     const goesToThree = async (): Promise<boolean> => {
       const { actorIds } = await client.createStream('next', { replicas: 1 });
       await client.deleteStream('next');
-      return actorIds.includes(3);
+      return actorIds.includes(FIRST_ACTOR + 2);
     };
     await until('the leader has the new sizes and chooses node 3', goesToThree, { everyMs: 500, timeoutMs: 20_000 });
     assert.deepEqual(await client.balanceStreams(), [], 'size differences cause no moves');

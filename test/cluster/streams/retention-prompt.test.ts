@@ -1,6 +1,7 @@
 /** Tests the dry run and the confirmation of `stream set`, with and without a terminal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { firstBatchId } from '../../support/ids.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import {
   CommandProcess,
@@ -38,9 +39,9 @@ test(
     ];
 
     const dry = await inScript(address, '--max-events 7 --dry-run --yes');
-    assert.match(
+    assert.equal(
       dry.stdout + dry.stderr,
-      /^Would permanently delete 3 events \(0+100001 to 0+300001\) from stream default, and keep 7\n$/,
+      `Would permanently delete 3 events (${firstBatchId(1)} to ${firstBatchId(3)}) from stream default, and keep 7\n`,
     );
     const declined = await inTerminal(address, '--max-events 99 --max-bytes 1', '');
     assert.match(declined.stdout, /delete 10 events.*nothing was changed/s);

@@ -5,8 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { present, type Random, seededRandom } from '../../../src/base/index.js';
 import type { Job } from '../../../src/client/groups/job.js';
 import type { ConsumerGroup, Delivery } from '../../../src/client/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { FIRST_ACTOR, GAP } from '../../support/ids.js';
+import { type Cluster, withCluster } from '../../support/processes/cluster.js';
+import { EmbeddedNode, loadServer } from '../../support/processes/embedded-node.js';
 import { scaled } from '../../support/scale.js';
+import { until } from '../../support/until.js';
 import { aborted, reaches } from './jobs.js';
 
 const FAULTS = ['throws', 'hangs', 'crashes'] as const;
@@ -121,6 +124,24 @@ async function work(plan: Plan, delivery: Delivery, life: WorkerRun): Promise<vo
   throw new Error(fault);
 }
 
+/** Only embedded nodes add a gap, so they store the first event. The failovers then vary the receiving node. */
+async function startWithGap(cluster: Cluster): Promise<void> {
+  await loadServer();
+  const embedded = cluster.nodes.map((node) => new EmbeddedNode(node['options']));
+  try {
+    for (const node of embedded) node.start();
+    await cluster.ready(embedded);
+    await using client = cluster.client();
+    await until(
+      'the stream has a gap',
+      async () => (await client.produce({ namespace: '/no/job' })).eventId.counter > GAP,
+    );
+  } finally {
+    await Promise.all(embedded.map((node) => node.close()));
+  }
+  await cluster.start();
+}
+
 async function failOver(cluster: Cluster, kills: boolean): Promise<void> {
   if (!kills) return void (await cluster.client().transferLeadership());
   await (await cluster.leader()).kill();
@@ -130,9 +151,10 @@ async function failOver(cluster: Cluster, kills: boolean): Promise<void> {
 for (let seed = 1; seed <= scaled(1, 10); seed++)
   test(
     `healthy jobs complete and only poison jobs are parked (seed ${seed})`,
-    withReadyCluster({}, async (cluster) => {
+    withCluster({ firstActor: FIRST_ACTOR }, async (cluster) => {
+      await startWithGap(cluster);
       const client = cluster.client();
-      const group = client.group('g', { ackTimeoutMs: 1000, maxDeliveries: 3, backoffMs: 10 });
+      const group = client.group('g', { glob: '/*', ackTimeoutMs: 1000, maxDeliveries: 3, backoffMs: 10 });
       const model = new Model(group, seededRandom(seed));
       const workers = Promise.all([0, 1, 2].map((worker) => model.supervise(worker)));
       try {

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { WebSocket } from 'ws';
+import { firstBatchId } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
@@ -83,18 +84,21 @@ test('onGap=continue reports deleted events and continues with the first retaine
   const path = '/v1/streams/short/events';
   await send('/v1/streams', {}, '{"name":"short","maxEvents":5}');
   await send(path, {}, JSON.stringify(Array.from({ length: 20 }, () => ({ namespace: '/a' }))));
-  const headers = { accept: 'text/event-stream', 'last-event-id': '2.1' };
+  const headers = { accept: 'text/event-stream', 'last-event-id': firstBatchId(2) };
   await until('retention has passed the position', async () => /^416/.test(await send(`${path}?limit=1`, headers)));
-  const gap = { code: 'POSITION_REMOVED', firstId: '0000000000000000001600001' };
+  const gap = { code: 'POSITION_REMOVED', firstId: firstBatchId(16) };
   const answer = await send(`${path}?onGap=continue&limit=5`, headers);
   assert.ok(answer.startsWith(`200 event: gap\ndata: ${JSON.stringify(gap)}\n\n`), answer);
-  assert.deepEqual(answer.match(/(?<=^id: 0+)\d\d(?=00001$)/gm), ['16', '17', '18', '19', '20']);
-  assert.doesNotMatch(await send(`${path}?onGap=continue&limit=1`, { ...headers, 'last-event-id': '15.1' }), /gap/);
+  assert.deepEqual(answer.match(/(?<=^id: )\d+$/gm), [16, 17, 18, 19, 20].map(firstBatchId));
+  assert.doesNotMatch(
+    await send(`${path}?onGap=continue&limit=1`, { ...headers, 'last-event-id': firstBatchId(15) }),
+    /gap/,
+  );
   assert.match(await send(`${path}?onGap=continue`), /^400 .*text\/event-stream/);
 
   const socket = new WebSocket(`ws://127.0.0.1:${port}/v1/streams/short/socket`);
   await once(socket, 'open');
-  socket.send(JSON.stringify({ op: 'subscribe', id: 's', startAfter: '2.1', onGap: 'continue' }));
+  socket.send(JSON.stringify({ op: 'subscribe', id: 's', startAfter: firstBatchId(2), onGap: 'continue' }));
   const messages = [];
   for await (const [message] of on(socket, 'message')) if (messages.push(JSON.parse(message)) === 3) break;
   socket.terminate();
@@ -105,10 +109,11 @@ test('onGap=continue reports deleted events and continues with the first retaine
 test('a retention preview changes nothing, and an update refuses to be a dry run', async () => {
   const path = '/v1/streams/previewed';
   await send('/v1/streams', {}, '{"name":"previewed"}');
-  for (let count = 0; count < 3; count++) await send(`${path}/events`, {}, '{"namespace":"/a"}');
+  const append = async () => (await send(`${path}/events`, {}, '{"namespace":"/a"}')).match(/\d{25}/)?.[0];
+  const [first, second] = [await append(), await append(), await append()];
   assert.match(
     await send(`${path}/retention/preview`, {}, '{"maxEvents":1}'),
-    /^200 {"deletedEvents":2,"firstDeletedId":"0+100001","lastDeletedId":"0+200001",.*"retainedEvents":1}/,
+    new RegExp(`^200 {"deletedEvents":2,"firstDeletedId":"${first}","lastDeletedId":"${second}",.*"retainedEvents":1}`),
   );
   for (const [query, body] of [
     ['?dryRun=true', '{"maxEvents":1}'],

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { idAt } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
 const MINUTE = 60_000;
 const DRY = { dryRun: true } as const;
-
-const idOf = (counter: number): string => `${counter}00001`.padStart(25, '0');
 
 async function fill(client: FlotillaClient, count: number): Promise<void> {
   for (let at = 0; at < count; at++) await client.produce({ namespace: '/a', data: 'x'.repeat(1000) });
@@ -29,8 +28,8 @@ for (const [limits, deletedEvents] of [
       const retainedEvents = 10 - deletedEvents;
       assert.deepEqual(await client.setStream({ ...limits, deadLetters: true }, DRY), {
         deletedEvents,
-        firstDeletedId: deletedEvents === 0 ? null : idOf(1),
-        lastDeletedId: deletedEvents === 0 ? null : idOf(deletedEvents),
+        firstDeletedId: deletedEvents === 0 ? null : await idAt(client, 1),
+        lastDeletedId: deletedEvents === 0 ? null : await idAt(client, deletedEvents),
         deferredEvents: 0,
         retainedEvents,
       });
@@ -53,11 +52,11 @@ test(
       const { firstDeletedId, deletedEvents, deferredEvents } = await client.setStream({ maxEvents }, DRY);
       return [firstDeletedId, deletedEvents, deferredEvents];
     };
-    assert.deepEqual(await countsOf(2), [idOf(1), 5, 3]);
+    assert.deepEqual(await countsOf(2), [await idAt(client, 1), 5, 3]);
     await client.setStream({ maxEvents: 2 });
     await advanceTime(2000);
     assert.deepEqual(await countsOf(2), [null, 0, 0]);
-    assert.deepEqual(await countsOf(1), [idOf(3), 4, 4]);
+    assert.deepEqual(await countsOf(1), [await idAt(client, 3), 4, 4]);
   }),
 );
 

@@ -7,6 +7,7 @@ import { proto } from '../../../src/wire/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { readRequest } from '../../support/fakes/read-request.js';
+import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -79,7 +80,7 @@ async function checkHttp(node: ClusterNode, stream: string): Promise<void> {
   const appendIf = (terms: object) =>
     send('/events', { namespace: '/new' }, { 'append-condition': JSON.stringify(terms) });
   assert.equal((await send('/events', EVENTS)).status, 201);
-  for (const terms of [{ anyOf: QUERY }, { tags: ['b'] }, { types: ['y'], after: '1.1' }])
+  for (const terms of [{ anyOf: QUERY }, { tags: ['b'] }, { types: ['y'], after: firstBatchId(1) }])
     assert.equal((await appendIf(terms)).status, 412);
   for (const [refused, detail] of [
     [send('/events', [{ namespace: '/new' }, { namespace: '/new', tags: ['\t'] }]), /tags\[0\]: .*control character/],
@@ -99,7 +100,7 @@ async function checkHttp(node: ClusterNode, stream: string): Promise<void> {
   assert.deepEqual(await read(''), [FIRST, SECOND, THIRD]);
   assert.deepEqual(await read('tag=a&tag=b'), [FIRST]);
   assert.deepEqual(await read(`tag=${encodeURIComponent('é, 100%')}`), [SECOND]);
-  assert.equal('tags' in (await send('/events/3.1')).json(), false);
+  assert.equal('tags' in (await send(`/events/${firstBatchId(3)}`)).json(), false);
 
   const anyOf = encodeURIComponent(JSON.stringify(QUERY));
   const page = (await send(`/events?anyOf=${anyOf}&limit=1`)).json();
@@ -119,7 +120,7 @@ async function checkHttp(node: ClusterNode, stream: string): Promise<void> {
     deliveries.map(({ event }: { event: Shown }) => show(event)),
     [FIRST],
   );
-  assert.equal((await appendIf({ anyOf: QUERY, after: '3.1' })).status, 201);
+  assert.equal((await appendIf({ anyOf: QUERY, after: firstBatchId(3) })).status, 201);
 }
 
 async function checkWebSocket({ port }: ClusterNode, stream: string): Promise<void> {

@@ -72,7 +72,7 @@ test(
         return (await client.diagnose()).filter(({ check }) => check === 'address').map(({ node }) => node);
       };
       assert.deepEqual(await unusable(pins), []);
-      assert.deepEqual(await unusable(fingerprintsOf(old.ca).join()), [2]);
+      assert.deepEqual(await unusable(fingerprintsOf(old.ca).join()), [cluster.node(2).actor]);
     });
 
     await context.test('discover=false connects only to the load balancer', async (subtest) => {

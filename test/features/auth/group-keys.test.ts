@@ -3,6 +3,7 @@ import { after, before, describe, it } from 'node:test';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { firstBatchId } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
@@ -68,7 +69,7 @@ describe('a permission that names consumer groups', () => {
       () => toArray(client.read({ channel: 'billing' })),
       () => toArray(client.namespaces()),
       () => toArray(client.scheduled()),
-      () => client.get('1.1'),
+      () => client.get(firstBatchId(1)),
       () => client.channel('billing').delete(),
       () => client.webhooks(),
       () => client.setStream({ maxEvents: 1 }),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { EventInput, FlotillaClient } from '../../../src/client/index.js';
+import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
@@ -9,23 +10,35 @@ const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespace
 
 /** The event in each stream that the caller must not see. */
 const HIDDEN: Readonly<Record<string, EventInput>> = {
-  rich: { namespace: '/secret/1', type: 'placed', parentId: '1.1', tags: ['vip'], data: { total: 99 } },
+  rich: { namespace: '/secret/1', type: 'placed', parentId: firstBatchId(1), tags: ['vip'], data: { total: 99 } },
   poor: { namespace: '/x' },
 };
 
 /** Paths relative to the stream's URL. An entry with a body is a POST. */
 const CALLS: readonly (readonly [path: string, body?: object, condition?: object])[] = [
   ...['', 'glob=/secret/**', 'glob=/SECRET/*&ignoreCase=true', 'glob=/$parked/**', 'type=placed', 'last=2', 'limit=1']
-    .concat('where=data.total=99', 'backwards=true', 'startAfter=2.1', 'endBefore=2.1', 'channel=all')
-    .concat('tag=vip', 'anyOf=[{"globs":["/secret/*"]},{"tags":["vip"]}]', 'latest=true', 'exclude=/a/*', 'endAt=2.1')
+    .concat(
+      'where=data.total=99',
+      'backwards=true',
+      `startAfter=${firstBatchId(2)}`,
+      `endBefore=${firstBatchId(2)}`,
+      'channel=all',
+    )
+    .concat(
+      'tag=vip',
+      'anyOf=[{"globs":["/secret/*"]},{"tags":["vip"]}]',
+      'latest=true',
+      'exclude=/a/*',
+      `endAt=${firstBatchId(2)}`,
+    )
     .map((query) => [`/events?total=true&${query}`] as const),
-  ...[1, 2, 3, 4, 5, 99].flatMap((at) =>
-    ['', '/trace', '/trace?up=true'].map((rest) => [`/events/${at}.1${rest}`] as const),
+  ...[...[1, 2, 3, 4, 5, 99].map(firstBatchId), FUTURE_ID].flatMap((id) =>
+    ['', '/trace', '/trace?up=true'].map((rest) => [`/events/${id}${rest}`] as const),
   ),
   ...['', '/namespaces', '/namespaces?glob=/secret/*', '/channels', '/webhooks', '/groups', '/groups/wide']
     .concat('/groups/wide/parked', '/groups/own', '/groups/own/parked')
     .concat('/groups/wide/jobs', '/groups?limit=1', '/namespaces?limit=3', '/namespaces/children', '/scheduled')
-    .concat('/namespaces/children?prefix=/secret/', '/scheduled/2.1', '/projections', '/erasures')
+    .concat('/namespaces/children?prefix=/secret/', `/scheduled/${firstBatchId(2)}`, '/projections', '/erasures')
     .map((path) => [path] as const),
   ['/groups/wide/pull', {}],
   ['/groups/wide/ack', { acknowledge: [1] }],
@@ -59,8 +72,8 @@ test(
       const client = cluster.client({ ca, identity, stream });
       await client.createStream(stream);
       const caused = [
-        { namespace: '/a/3', parentId: '2.1' },
-        { namespace: '/a/4', parentId: '1.1' },
+        { namespace: '/a/3', parentId: firstBatchId(2) },
+        { namespace: '/a/4', parentId: firstBatchId(1) },
       ];
       await client.append([{ namespace: '/a/1' }, hidden, ...caused, hidden]);
       await client.channel('all').create({});
@@ -86,13 +99,14 @@ test(
             undefined,
             body && { method: 'POST', body: JSON.stringify(body) },
           );
-          assert.ok([200, 403, 404, 412].includes(status), `${path}: ${text}`);
+          const isInGap = path.includes(firstBatchId(99));
+          assert.ok((isInGap ? [409] : [200, 403, 404, 412]).includes(status), `${path}: ${text}`);
           return text
             .replaceAll(stream, '')
             .replace(/"(timestamp|incarnation)":"[^"]*"|incarnation=\w+|"backlogAgeMs":\d+/g, '');
         };
         assert.equal(await answerOf('rich'), await answerOf('poor'));
-        if (path === '/events/1.1/trace')
+        if (path === `/events/${firstBatchId(1)}/trace`)
           assert.deepEqual((await answerOf('rich')).match(/\/a\/\d/g), ['/a/1', '/a/4']);
       }
     });

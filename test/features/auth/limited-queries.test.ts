@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AppendOptions, FilterOptions } from '../../../src/client/index.js';
+import { firstBatchId } from '../../support/ids.js';
 import { textsOf } from '../../support/in-memory.js';
 import { type Fixture, securedNode, start } from '../derived/fixture.js';
 
@@ -73,7 +74,7 @@ test(
       const projected: string[] = [];
       const projection = limited.projection(`own-${at}`, filter);
       const running = start(projection, (events) => projected.push(...events.map((event) => event.text())));
-      await projection.waitFor('3.1');
+      await projection.waitFor(firstBatchId(3));
       await running.stop();
       assert.deepEqual(projected, ['visible']);
     }

@@ -9,6 +9,7 @@ import { producerIdOf } from '../../../src/event/index.js';
 import { channelSecurity, RpcClient } from '../../../src/rpc/index.js';
 import { hashOfKey } from '../../../src/service/index.js';
 import { proto } from '../../../src/wire/index.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
@@ -210,13 +211,18 @@ test('cluster safe-to-stop checks every stream, or fails', async () => {
   const caFile = `${cluster.key.path}.pem`;
   writeFileSync(caFile, ca);
   const credential = ['--api-key', await monitorKey({ streams: ['default'] }), '--ca', caFile];
-  const { code, stdout, stderr } = await cluster.command(node, ['cluster', 'safe-to-stop', '1', ...credential]);
+  const { code, stdout, stderr } = await cluster.command(node, [
+    'cluster',
+    'safe-to-stop',
+    `${FIRST_ACTOR}`,
+    ...credential,
+  ]);
   assert.notEqual(code, 0);
   assert.equal(stdout, '');
   assert.match(stderr, /read permission for all streams/);
 
   const check = async (read: Partial<Grant>) =>
-    await new StopCheck(cluster.client({ ca, apiKey: await monitorKey(read) }), 1).run();
+    await new StopCheck(cluster.client({ ca, apiKey: await monitorKey(read) }), FIRST_ACTOR).run();
   for (const read of [{ streams: ['orders'] }, { namespaces: ['/a'] }, { groups: ['billing'] }])
     await assert.rejects(check(read), DENIED);
   const streams = (await admin.streams()).map(({ name }) => name);

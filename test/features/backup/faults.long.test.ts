@@ -6,6 +6,7 @@ import { listHistories } from '../../../src/backup/index.js';
 import { decodeObject } from '../../../src/backup/object-format.js';
 import { retentionHold } from '../../../src/node/backup/retention-hold.js';
 import { generateBackupKey, openObjectStore } from '../../../src/objects/index.js';
+import { FIRST_ACTOR, GAP, ordinalOf } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { freePorts } from '../../support/processes/free-ports.js';
@@ -20,7 +21,7 @@ async function fill(client, events: number): Promise<void> {
   for (let at = 0; at < events; at++) await client.produce({ ...EVENT, data: randomBytes(100_000) });
 }
 
-const firstCounter = async (client): Promise<number> => Number((await client.stream()).firstId.slice(0, 20));
+const firstOrdinal = async (client): Promise<number> => ordinalOf((await client.stream()).firstId);
 
 test('retention waits for the backup during an outage, and continues afterwards', async (context) => {
   captureWarnings(context);
@@ -32,11 +33,11 @@ test('retention waits for the backup during an outage, and continues afterwards'
   fixture.setReachable(false);
   await fill(client, 40);
   await client.setStream({ maxEvents: 1 });
-  await until('retention has run', async () => (await firstCounter(client)) > 1);
-  assert.equal(await firstCounter(client), 4);
+  await until('retention has run', async () => (await firstOrdinal(client)) > 1);
+  assert.equal(await firstOrdinal(client), 4);
   await until('the outage is reported', async () => /^failure: cannot/.test(await backupFindings(client)));
   fixture.setReachable(true);
-  await until('retention has caught up', async () => (await firstCounter(client)) === 43);
+  await until('retention has caught up', async () => (await firstOrdinal(client)) === 43);
   assert.deepEqual([await fixture.eventCounts(), await backupFindings(client)], [{ default: 43 }, '']);
 });
 
@@ -53,10 +54,13 @@ test('past the backlog limit, retention proceeds and the backup reports a gap', 
   await fill(client, 40);
   await client.setStream({ maxEvents: 1 });
   await until('segments are deleted', async () => /begin_index{stream="default"} [2-9]\d/.test(await metrics()));
-  assert.equal(await firstCounter(client), 41);
+  assert.equal(await firstOrdinal(client), 41);
   fixture.setReachable(true);
   await untilBackedUp(client);
-  assert.match(await backupFindings(client), /^warning: the backup has a gap: retention deleted events 4 to /);
+  assert.match(
+    await backupFindings(client),
+    new RegExp(`^warning: the backup has a gap: retention deleted events ${GAP + 4} to `),
+  );
   assert.match(await metrics(), /^flotilla_backup_gaps 1$/m);
 });
 
@@ -104,7 +108,7 @@ test('a copy of a stopped store warns until it is confirmed, and a renamed store
   cpSync(path('renamed'), path('copy'), { recursive: true });
   assert.match(await run('copy'), /^warning: .* was copied from/);
   assert.match(warnings.join(), /was copied from/);
-  rmSync(path('copy/node-1/uploads-from'));
+  rmSync(path(`copy/node-${FIRST_ACTOR}/uploads-from`));
   assert.deepEqual([await run('copy'), warnings.length], ['', 1]);
 });
 
@@ -126,11 +130,14 @@ test('uploads cover remote streams, and survive restarts and moved replicas', as
       await untilBackedUp(client);
       await cluster.start();
     }
-    await client.removeMember(1);
+    await client.removeMember(FIRST_ACTOR);
     await round();
     assert.deepEqual(await fixture.eventCounts(), { default: 7, a: 4, b: 4, c: 4 });
     const { stdout } = await cluster.command(cluster.node(2), ['doctor']);
-    assert.match(stdout, /Backup: \d{4}.* to file:.* would cost no events\.\n {2}default: through event 7\n/);
+    assert.match(
+      stdout,
+      /Backup: \d{4}.* to file:.* would cost no events\.\n {2}default: through event 1000000000000007\n/,
+    );
   })(context);
 });
 
@@ -157,10 +164,10 @@ test('a follower uploads if the leader has no URL', async (context) => {
   const { client } = await fixture.open({}, { port: ports[0], backupUrl: undefined, flags: {} });
   const peers = [`127.0.0.1:${ports[0]}`];
   await client.produce(EVENT);
-  await fixture.open({}, { port: ports[1], actorId: 2, peers });
+  await fixture.open({}, { port: ports[1], actorId: FIRST_ACTOR + 1, peers });
   await untilBackedUp(client);
   assert.deepEqual(await fixture.eventCounts(), { default: 1 });
-  await fixture.open({ 'backup-key': generateBackupKey() }, { port: ports[2], actorId: 3, peers });
+  await fixture.open({ 'backup-key': generateBackupKey() }, { port: ports[2], actorId: FIRST_ACTOR + 2, peers });
   assert.match(await until('a node that does not upload reports its wrong key', () => warnings[0]), /not encrypted/);
 });
 
@@ -195,7 +202,7 @@ test('an erasure shows its progress in the bucket, and reports events that only 
   await reaches((await client.erasures().next()).value, 'purged');
   assert.ok(!(await isInBucket('personal data')));
   await client.setStream({ maxEvents: 1 });
-  await until('retention has run', async () => (await firstCounter(client)) === 3);
+  await until('retention has run', async () => (await firstOrdinal(client)) === 3);
   await client.erase({ glob: '/bob' });
   assert.match(warnings.at(-1), /flotilla erase --backup file:.* --stream default/);
   assert.match((await flotilla(['erase', '-n/bob', '--yes', `-p${port}`])).stderr, /^warning: .*erase --backup/m);

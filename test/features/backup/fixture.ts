@@ -6,8 +6,10 @@ import { chooseHistory } from '../../../src/backup/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { type OpenOptions, open, type Store } from '../../../src/node/index.js';
 import { openObjectStore } from '../../../src/objects/index.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { scratchRoot } from '../../support/scratch-root.js';
 import { until } from '../../support/until.js';
+import '../../support/varied-ids.js';
 
 /** A directory that serves as a bucket, and embedded stores that upload to it. */
 export function backupFixture(context: TestContext) {
@@ -25,7 +27,13 @@ export function backupFixture(context: TestContext) {
     /** With `backupUrl: undefined`, the store is opened without that key. */
     async open(flags: OpenOptions['flags'] = {}, options: Partial<OpenOptions> = {}): Promise<Store> {
       const all = { 'backup-interval': '50ms', ...flags };
-      const { backupUrl, ...rest } = { dataDir: path('data'), backupUrl: url, flags: all, ...options };
+      const { backupUrl, ...rest } = {
+        dataDir: path('data'),
+        actorId: FIRST_ACTOR,
+        backupUrl: url,
+        flags: all,
+        ...options,
+      };
       const store = await open(backupUrl === undefined ? rest : { backupUrl, ...rest });
       stores.push(store);
       return store;

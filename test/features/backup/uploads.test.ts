@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { open } from '../../../src/node/index.js';
 import { generateBackupKey } from '../../../src/objects/index.js';
 import { backUp } from '../../../src/offline/index.js';
+import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
 import { freePort } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
@@ -55,7 +56,7 @@ test('an undefined URL causes one warning, and an omitted one causes none', asyn
   const fixture = backupFixture(context);
   await (await fixture.open({}, { backupUrl: undefined, flags: {} })).close();
   assert.equal(warnings.length, 0);
-  await (await open({ dataDir: fixture.path('data'), backupUrl: undefined })).close();
+  await (await open({ dataDir: fixture.path('data'), actorId: FIRST_ACTOR, backupUrl: undefined })).close();
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /^backupUrl is undefined.*environment variable.*omit the key/);
 });
@@ -73,7 +74,7 @@ test('the status and the metrics follow a backup to a directory', async (context
 
   await client.produce(EVENT);
   const { time, lagMs, streams } = JSON.parse(await get('/v1/backup'));
-  assert.deepEqual([lagMs > 0, streams[0].lastCounter], [true, 2]);
+  assert.deepEqual([lagMs > 0, ordinalOf(streams[0].lastCounter)], [true, 2]);
   const metrics = await get('/metrics');
   assert.doesNotMatch(metrics, /^flotilla_backup_lag_seconds 0$/m);
   assert.ok(metrics.includes('flotilla_backup_last_event{stream="default"} 2\n'));

@@ -9,6 +9,7 @@ import { type EventJson, proto } from '../../../src/wire/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { outputOf } from '../../support/docs.js';
+import { FUTURE_ID } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
@@ -92,7 +93,7 @@ test('every API schedules, lists and cancels events', async () => {
   await client.cancelScheduled(one);
   await cli('apis', 'scheduled', 'cancel', two);
   assert.equal((await http('DELETE', `apis/scheduled/${three}`)).status, 200);
-  for (const id of [one, '1.2', '999.1']) await assert.rejects(client.cancelScheduled(id), { code: 'NOT_FOUND' });
+  for (const id of [one, '1.2', FUTURE_ID]) await assert.rejects(client.cancelScheduled(id), { code: 'NOT_FOUND' });
   assert.deepEqual((await cli('apis', 'scheduled', 'list')).match(/^\d+/gm), ids.slice(3));
   await assert.rejects(client.publish([{ namespace, delayMs: 5 }]), { message: /require durable events/ });
   assert.match(await outputOf('guides/scheduled-delivery.md', 'cancelScheduled', node), /^\/orders\/7\/deadline-set 2/);

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
 import { UNTYPED_FORM } from '../../../src/client/typed/event-form.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
 async function newClient(context: TestContext): Promise<FlotillaClient> {
-  const cluster = await createTestCluster();
+  const cluster = await startTestCluster();
   context.after(() => cluster.close());
   return cluster.client;
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
@@ -158,7 +158,7 @@ test('a webhook with a failing delivery does not look healthy', async () => {
 });
 
 test('a new leader lists and parks failed events while no consumer is connected', async (context) => {
-  const memory = await createTestCluster();
+  const memory = await startTestCluster();
   context.after(() => memory.close());
   const { id } = await memory.client.produce({ namespace: '/a' });
   const group = memory.client.group('g', SLOW);

@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.js';
-import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
+import { idAt } from '../../support/ids.js';
+import { startTestCluster } from '../../support/in-memory.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -16,7 +18,7 @@ function mails(count: number): { namespace: string }[] {
 }
 
 test('100 mails through three workers at two a second all arrive, and none is parked', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const options = { rateLimit: { max: 2, perMs: 1000 }, maxDeliveries: 2 };
   const startsMs: number[] = [];
   const sent = new Set<string>();
@@ -37,7 +39,7 @@ test('100 mails through three workers at two a second all arrive, and none is pa
 });
 
 test('a later release changes or removes the rate, and an invalid setting stores nothing', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const group = client.group('mail', { rateLimit: { max: 1, perMs: HOUR_MS } });
   work(group, () => undefined);
@@ -65,12 +67,12 @@ test('a later release changes or removes the rate, and an invalid setting stores
   await group.set(JSON.parse(JSON.stringify({ ...(await group.info()), glob: '/mails/*', type: undefined })));
   assert.deepEqual(await deploy({}), [3, 17, 1]);
   assert.deepEqual(await deploy({ rateLimit: { max: 5, perMs: HOUR_MS } }), [7, 13, 5]);
-  assert.equal(await group.parkNow({ ids: ['20.1'] }), 1);
+  assert.equal(await group.parkNow({ ids: [await idAt(client, 20)] }), 1);
   assert.deepEqual(await deploy({ rateLimit: null }), [19, 0, undefined]);
 });
 
 test('postponing uses no attempt, keeps the order of its key and survives a restart', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const group = cluster.client.group('mail', { maxDeliveries: 1 });
   await cluster.client.append(['a1', 'a2', 'b1'].map((data) => ({ namespace: `/${data[0]}`, data })));
   const seen: string[] = [];
@@ -110,7 +112,7 @@ async function sixEvents(cluster: TestCluster, holdOnPark = true) {
 }
 
 test('a parked event holds only its own key, until its replay succeeds', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { group, broken, step, add } = await sixEvents(cluster);
   assert.equal(await add('xy', '/b'), 'xy');
   assert.equal(await step(group.replayParked()), '');
@@ -124,14 +126,14 @@ test('a parked event holds only its own key, until its replay succeeds', async (
 });
 
 test('a drop, an erasure, retention and turning the setting off end a hold, but a reset does not', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const { group, broken, step, add } = await sixEvents(cluster);
   broken.delete('1');
   broken.delete('2');
   assert.equal(await step(group.reset('beginning')), '1');
   assert.equal(await step(group.dropParked()), '2');
-  assert.equal(await step(client.erase({ ids: ['3.1'] })), '456');
+  assert.equal(await step(client.erase({ ids: [await idAt(client, 3)] })), '456');
   assert.deepEqual([await add('3'), await add('78')], ['', '']);
   assert.equal(await step(client.setStream({ maxEvents: 2 })), '78');
   await client.setStream({ maxEvents: 100 });
@@ -140,7 +142,7 @@ test('a drop, an erasure, retention and turning the setting off end a hold, but 
 });
 
 test('events that were parked before holdOnPark hold their key, and are replayed in order', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { group, broken, step, add } = await sixEvents(cluster, false);
   await group.set({ holdOnPark: true });
   assert.equal(await add('7'), '');

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event, EventInput, FilterOptions } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { start } from '../derived/fixture.js';
 
@@ -55,7 +56,7 @@ test(
       const projected: string[] = [];
       const projection = client.projection(`p${at}`, filter);
       const running = start(projection, (events) => projected.push(...events.map((event) => event.text())));
-      await projection.waitFor('6.1');
+      await projection.waitFor(await idAt(client, 6));
       await running.stop();
       const found = {
         read: await textsOf(client.read(filter)),
@@ -77,12 +78,12 @@ test(
     for (const [options, expected] of [
       [{ backwards: true, limit: 1 }, 'c'],
       [{ last: 2 }, 'bc'],
-      [{ startAfter: '1.1', endBefore: '3.1' }, 'b'],
+      [{ startAfter: firstBatchId(1), endBefore: firstBatchId(3) }, 'b'],
       [{ latest: true }, 'bc'],
       [{ type: 'renamed' }, ''],
     ] as const)
       assert.equal((await textsOf(client.read({ anyOf: QUERY, ...options }))).join(''), expected);
-    const [enrolled, plain] = [await client.get('3.1'), await client.get('6.1')];
+    const [enrolled, plain] = [await client.get(firstBatchId(3)), await client.get(firstBatchId(6))];
     assert.deepEqual([enrolled.tags, plain.tags], [['course:1', 'student:1'], []]);
     assert.deepEqual([enrolled.toJSON().tags, 'tags' in plain.toJSON()], [enrolled.tags, false]);
   }),
@@ -136,7 +137,7 @@ test(
     assert.deepEqual(await textsOf(client.read({ tags })), ['due']);
     assert.deepEqual(await textsOf(client.read({ anyOf: [{ tags }, { glob: '/$dead/none' }] })), ['due']);
     assert.deepEqual(tagsOf(await toArray(client.read({ tags, glob: '/$dead/**' }))), ['dead order:1']);
-    await client.append([{ namespace: '/a' }], { expectNone: { tags }, after: '2.1' });
+    await client.append([{ namespace: '/a' }], { expectNone: { tags }, after: firstBatchId(2) });
   }),
 );
 
@@ -151,7 +152,7 @@ test(
     await client.append(['a', 'b', 'a'].map((tag) => ({ namespace: '/large', tags: [tag], data })));
     const large = await toArray(client.read({ tags: ['a'] }));
     assert.deepEqual(
-      large.map((event) => [event.counter, event.tags, event.text() === data]),
+      large.map((event) => [ordinalOf(event), event.tags, event.text() === data]),
       [1, 3].map((counter) => [counter, ['a'], true]),
     );
 

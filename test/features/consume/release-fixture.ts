@@ -1,6 +1,7 @@
 import type { TestContext } from 'node:test';
 import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
-import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
@@ -17,7 +18,7 @@ interface Fixture {
 let tests = 0;
 
 export async function setUp(context: TestContext): Promise<Fixture> {
-  const cluster = await createTestCluster();
+  const cluster = await startTestCluster();
   context.after(() => cluster.close());
   const { client } = cluster;
   const append: Fixture['append'] = (...paths) =>

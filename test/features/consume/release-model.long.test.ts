@@ -5,7 +5,7 @@ import { seededRandom } from '../../../src/base/index.js';
 import { KindSurvey } from '../../../src/client/migration/kind-survey.js';
 import { TagWatch } from '../../../src/client/migration/tag-watch.js';
 import { PassedEvents } from '../../../src/stream/consumers/passed-events.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { DEADLINE_MS } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
@@ -36,7 +36,7 @@ let runs = 0;
 async function runSeeds(context: TestContext, warningTimeoutMs: number): Promise<Set<string>> {
   const [warnings, seen] = [captureWarnings(context), new Set<string>()];
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-    await using cluster = await createTestCluster({ nodes: seed % 3 === 0 ? 3 : 1 });
+    await using cluster = await startTestCluster({ nodes: seed % 3 === 0 ? 3 : 1 });
     const random = seededRandom(seed);
     const application = new Application({
       cluster,

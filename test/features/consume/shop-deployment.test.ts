@@ -6,8 +6,8 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import type { ChangeReceipt, FlotillaClient } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
@@ -94,7 +94,7 @@ async function versionWith(context: TestContext, edits: readonly Edit[]): Promis
 test('a new application version with added and changed events runs beside the old one under load', async (context) => {
   const warnings = captureWarnings(context);
   const [current, next] = await Promise.all([versionWith(context, []), versionWith(context, NEXT_VERSION)]);
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const database = new current.Database();
   const charged: string[] = [];
   const payments = { charge: async (order: string) => ({ status: 'paid', charge: String(charged.push(order)) }) };

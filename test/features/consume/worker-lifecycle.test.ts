@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Delivery } from '../../../src/client/index.js';
 import { aborted, appendJobs, gate, parkedReasons, reaches, startWorker } from '../../cluster/workers/jobs.js';
+import { idAt } from '../../support/ids.js';
 import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';
 
@@ -180,7 +181,7 @@ test(
   'an existing group ignores a start position that retention has removed',
   withStream(async (client) => {
     await appendJobs(client, 20);
-    const group = client.group('g', { start: { after: '1.1' } });
+    const group = client.group('g', { start: { after: await idAt(client, 1) } });
     assert.equal((await group.create()).backlog, 19);
     await client.setStream({ maxEvents: 5 });
     await reaches(group, { backlog: 5, lag: 5, skipped: 14 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { FUTURE_ID, ordinalOf } from '../../support/ids.js';
 import { restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
 const withStream = await securedNode();
@@ -83,7 +84,7 @@ test(
     const delivered: string[] = [];
     for await (const delivery of client.group('mail', { ...SLOT, order: 'all' }).deliveries()) {
       await delivery.acknowledge();
-      if (delivered.push(`${delivery.event.counter} ${delivery.event.text()}`) === 2) break;
+      if (delivered.push(`${ordinalOf(delivery.event)} ${delivery.event.text()}`) === 2) break;
       await client.addTags([a, b, c].map((id) => ({ id, tags: ['slot:9', 'x'] })));
       await client.append([{ namespace: '/b/d', data: 'd', ...SLOT }]);
     }
@@ -106,7 +107,7 @@ test(
     const manager = await connectWith({ actions: ['manage'] });
     for (const tags of [[''], ['a\nb'], Array.from({ length: LIMITS.tags }, (_, at) => `t${at}`)])
       await assert.rejects(manager.addTags([{ id: b, tags }]), { code: 'INVALID_ARGUMENT', message: new RegExp(b) });
-    for (const id of ['1.9', '4.1'])
+    for (const id of ['1.9', '4.1', FUTURE_ID])
       await assert.rejects(manager.addTags([{ id, ...SLOT }]), { code: 'POSITION_MISMATCH' });
     assert.deepEqual(await read(client), ['a', 'b slot:9', 'c']);
   }),

@@ -6,6 +6,7 @@ import type { Event, ProjectionRunOptions } from '../../../src/client/index.js';
 import { Lease } from '../../../src/client/projections/lease.js';
 import { CheckpointCommitter } from '../../../src/stream/checkpoint-committer.js';
 import { DeferredProgress } from '../../../src/stream/deferred-progress.js';
+import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { Database, type Fixture, fill, restoredCopy, securedNode, start } from './fixture.js';
 
@@ -16,7 +17,7 @@ async function following({ client, connect }: Fixture, options: ProjectionRunOpt
   const batches = new EventEmitter();
   const handled: number[] = [];
   const handler = (events: Event[]): void => {
-    handled.push(...events.map(({ counter }) => counter));
+    handled.push(...events.map(ordinalOf));
     batches.emit('batch');
   };
   const running = start(connect().projection('p', { glob: '/a/*' }), handler, options);
@@ -125,7 +126,7 @@ for (const isFull of [false, true])
       const handled = new Set<number>();
       const handler = async (events: Event[]): Promise<void> => {
         const isFirst = handled.size === 0;
-        for (const { counter } of events) handled.add(counter);
+        for (const counter of events.map(ordinalOf)) handled.add(counter);
         if (isFirst) await once(gate, 'open');
       };
       start(projection, handler, { leaseMs: 60_000 });

@@ -12,6 +12,7 @@ import type {
   SnapshotOptions,
 } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { ordinalOf } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
@@ -98,7 +99,7 @@ export interface Tables {
   counters: number[];
 }
 
-/** A database with serial transactions, whose read model lists the counters of the handled events. */
+/** A database with serial transactions, whose read model lists the ordinals of the handled events. */
 export class Database implements CheckpointStore<Tables> {
   tables: Tables = { checkpoint: '', counters: [] };
   private last: Promise<unknown> = Promise.resolve();
@@ -124,7 +125,7 @@ export class Database implements CheckpointStore<Tables> {
   run(projection: Projection<Event>, options: ProjectionRunOptions<Tables> = {}): Running {
     return start<Event, Tables>(
       projection,
-      (events, { transaction }) => transaction.counters.push(...events.map(({ counter }) => counter)),
+      (events, { transaction }) => transaction.counters.push(...events.map(ordinalOf)),
       { checkpoint: this, reset: ({ transaction }) => transaction.counters.splice(0), ...options },
     );
   }

@@ -7,13 +7,14 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Event, ProjectionContext } from '../../../src/client/index.js';
 import { open } from '../../../src/node/index.js';
+import { FUTURE_ID, idAt, ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { Database, fill, securedNode, start, type Tables } from './fixture.js';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;
 const never = (): Promise<never> => new Promise(ignore);
-const countersOf = (events: Event[]): number[] => events.map(({ counter }) => counter);
+const countersOf = (events: Event[]): number[] => events.map(ordinalOf);
 
 /** A handler that adds rows, but calls `fault` for a batch with the event `bad`. */
 function failingAt(bad: number, fault: () => unknown) {
@@ -44,9 +45,9 @@ test(
     await assert.rejects(projection.waitFor(undefined, { timeoutMs: 1 }), {
       message: new RegExp(`failing at event ${badId}: no such customer`),
     });
-    await assert.rejects(projection.skip('5.1'), { message: /already handled/ });
+    await assert.rejects(projection.skip(await idAt(client, 5)), { message: /already handled/ });
     await assert.rejects(projection.skip(otherId), { message: /does not match the filter/ });
-    await assert.rejects(projection.skip('99.1'), { code: 'NOT_FOUND' });
+    await assert.rejects(projection.skip(FUTURE_ID), { code: 'NOT_FOUND' });
 
     assert.equal(await projection.skip(), badId);
     await projection.waitFor();
@@ -100,7 +101,7 @@ test(
     const projection = client.projection('p');
     let isStuck = false;
     const handler = async (events: Event[], { transaction, signal }: ProjectionContext<Tables>): Promise<void> => {
-      for (const { counter } of events) {
+      for (const counter of events.map(ordinalOf)) {
         isStuck = counter === 2;
         if (isStuck) await once(signal, 'abort');
         if (signal.aborted) return;

@@ -1,6 +1,9 @@
 /** Tests that a projection reports it whenever its read model is missing events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { backUp, restoreInto } from '../../../src/offline/index.js';
+import { scratchDirectory } from '../../storage/fixture.js';
+import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { Database, fill, retain, securedNode, start } from './fixture.js';
@@ -187,7 +190,7 @@ test(
     const held = new Promise<void>((resolve) => {
       proceed = resolve;
     });
-    const running = start(projection, ([event]) => event?.counter === 4 && held, { batchSize: 1 });
+    const running = start(projection, ([event]) => ordinalOf(event ?? 0) === 4 && held, { batchSize: 1 });
     await until(
       'the last batch is reported',
       async () => (await projection.info()).batch?.firstId.includes('40') === true,
@@ -224,3 +227,29 @@ test(
     );
   }),
 );
+
+for (const place of ['Flotilla', 'the database'])
+  test(
+    `a checkpoint in ${place} at the last removed event stays valid if a restore brings that event back`,
+    withStream(async ({ client, stream, connect, context }) => {
+      const database = new Database();
+      const options = { checkpoint: place === 'Flotilla' ? undefined : database, reset: ignore };
+      await fill(client, '/a', 3);
+      await retain(client, 1);
+      const projection = client.projection('p', { glob: '/a' });
+      await projection.rebuild({ history: 'partial' });
+      const fail = (): never => assert.fail('the first batch fails');
+      await assert.rejects(projection.run(fail, { onError: fail, ...options }), /the first batch fails/);
+      assert.equal(ordinalOf((await client.projection('p').info()).checkpoint ?? 0), 2);
+
+      const directory = await scratchDirectory(context);
+      await backUp({ client, stream, directory });
+      await restoreInto({ client, backupDirectory: directory, stream: `${stream}-whole`, retention: false });
+      const copy = connect({ stream: `${stream}-whole` });
+      assert.equal((await copy.stream()).events, 3);
+      const handled: number[] = [];
+      const running = start(copy.projection('p'), (events) => handled.push(...events.map(ordinalOf)), options);
+      await Promise.race([running.done, copy.projection('p').waitFor()]).finally(() => running.stop());
+      assert.deepEqual(handled, [3]);
+    }),
+  );

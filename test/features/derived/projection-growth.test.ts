@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Event, FlotillaError, type ProjectionContext } from '../../../src/client/index.js';
+import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { Database, fill, securedNode, start, type Tables } from './fixture.js';
 
@@ -113,7 +114,7 @@ test(
     const oldHandler = (events: Event[], { transaction }: ProjectionContext<Tables>): void => {
       if (events.some(({ namespace }) => namespace !== '/placed'))
         throw new FlotillaError('UNEXPECTED_EVENT', 'unknown', { reason: 'UNKNOWN_DEFINITION' });
-      transaction.counters.push(...events.map(({ counter }) => counter));
+      transaction.counters.push(...events.map(ordinalOf));
     };
     // The lease is long, so only the check before each batch can tell the old instance in time that the filter has
     // grown.

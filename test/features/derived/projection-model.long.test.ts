@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
+import { ordinalOf } from '../../support/ids.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 import { LEASE_MS, type Logged, POISON, Subject, type World } from './projection-model.js';
@@ -22,7 +23,7 @@ function stepsOf(cluster: TestCluster, { client, random, count }: World, log: Lo
     for (let left = 1 + below(6); left > 0; left--) {
       const namespace = namespaceOf();
       const { id } = await client.produce({ namespace });
-      log.push({ id, namespace, counter: parseEventId(id, 'id').counter });
+      log.push({ id, namespace, counter: ordinalOf(id) });
     }
   };
   const mixed = (): string => (random() < 0.03 ? POISON : random() < 0.6 ? '/orders/1' : '/other');
@@ -91,7 +92,7 @@ async function settle(subject: Subject): Promise<void> {
 }
 
 async function runSeed(seed: number, count: World['count']): Promise<void> {
-  await using cluster = await createTestCluster({ nodes: seed % 4 === 0 ? 3 : 1 });
+  await using cluster = await startTestCluster({ nodes: seed % 4 === 0 ? 3 : 1 });
   const log: Logged[] = [];
   // Steps are chosen by a separate generator, because timing affects how often the projections draw random numbers.
   const [choose, random] = [seededRandom(seed), seededRandom(-seed)];

@@ -9,6 +9,7 @@ import type {
   Projection,
   ProjectionContext,
 } from '../../../src/client/index.js';
+import { ordinalOf } from '../../support/ids.js';
 import { Database, type Running, start, type Tables } from './fixture.js';
 
 export const FILTER = { glob: '/orders/*' };
@@ -17,6 +18,7 @@ export const LEASE_MS = 300;
 
 export interface Logged {
   readonly id: string;
+  /** Without the gap. */
   readonly counter: number;
   readonly namespace: string;
 }
@@ -89,10 +91,10 @@ export class Subject {
     const hasTimeout = random() < 0.5;
     const handler = async (events: Event[], context: ProjectionContext<Tables | undefined>): Promise<void> => {
       const { counters } = context.transaction ?? this.database.tables;
-      for (const { counter, namespace } of events) {
+      for (const { id, namespace } of events) {
         assert.ok(!isDead, 'killed');
         if (namespace === POISON) throw new Error('poison');
-        counters.push(counter);
+        counters.push(ordinalOf(id));
         if (this.strikes('throw')) throw new Error('transient');
         if (!this.strikes('hang')) continue;
         if (hasTimeout) return await new Promise(() => undefined);
@@ -178,7 +180,7 @@ export class Subject {
     const rows = [...this.database.tables.counters];
     assert.deepEqual(this.unexpected, []);
     const { nextCounter, events } = await client.stream();
-    const firstCounter = nextCounter - events;
+    const firstCounter = ordinalOf(nextCounter) - events;
     if (code === 'POSITION_REMOVED') this.requireLoss(firstCounter);
     this.world.count(code ?? `verified ${this.name}`);
     if (code !== undefined) return false;
@@ -198,7 +200,7 @@ export class Subject {
     if (info?.state === 'events-missing' || info?.state === 'mismatched') {
       assert.ok(info.lag > 0, `the lag is 0 in the state ${info.state}`);
       const { nextCounter, events } = await client.stream();
-      if (info.state === 'events-missing') this.requireLoss(nextCounter - events);
+      if (info.state === 'events-missing') this.requireLoss(ordinalOf(nextCounter) - events);
       this.world.count(info.state);
       const last = log.at(-1);
       await (last !== undefined && random() < 0.3 ? this.seek(last) : this.rebuild('partial'));

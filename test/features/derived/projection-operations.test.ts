@@ -4,6 +4,7 @@ import { after, type TestContext, test } from 'node:test';
 import type { Event } from '../../../src/client/index.js';
 import { PROJECTION } from '../../../src/http/openapi/response-schemas.js';
 import { checkValue } from '../../../src/http/openapi/schema.js';
+import { ordinalOf } from '../../support/ids.js';
 import { runCli } from '../../support/processes/cli.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -25,7 +26,7 @@ async function failing(context: TestContext, stream: string) {
   const rows: number[] = [];
   const handle = (events: Event[]): void => {
     if (events.some(({ namespace }) => namespace === '/bad')) throw new Error('no such\ncustomer');
-    rows.push(...events.map(({ counter }) => counter));
+    rows.push(...events.map(ordinalOf));
   };
   const projection = client.projection('totals');
   const running = start(projection, handle, { reset: () => rows.splice(0), onError: () => undefined });
@@ -56,7 +57,7 @@ test('HTTP shows a failure, and skips, seeks, rebuilds and deletes', async (cont
 
   assert.deepEqual((await call('POST', '/totals/skip', {})).body, { eventId: badId });
   await projection.waitFor();
-  await call('POST', '/totals/seek', { startAfter: '3.1' });
+  await call('POST', '/totals/seek', { startAfter: badId });
   await projection.waitFor();
   assert.deepEqual(rows, [1, 2, 4, 4]);
   await call('POST', '/totals/rebuild', { filter: { globs: ['/a'] } });
@@ -93,7 +94,7 @@ test('the CLI shows a failure, and skips, seeks, rebuilds and deletes', async (c
   await until('no attempt is running', async () => between.test((await run('show totals')).stdout));
   assert.deepEqual(JSON.parse((await run('skip totals --json')).stdout), { name: 'totals', eventId: badId });
   await projection.waitFor();
-  await run('seek totals 3.1');
+  await run(`seek totals ${badId}`);
   await projection.waitFor();
   assert.deepEqual(rows, [1, 2, 4, 4]);
   await run('rebuild totals -n /a');

@@ -1,10 +1,13 @@
 /** Tests that a projection gets the events that it passed before its filter matched them, and no others again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { actorId, counter } from '../../../src/base/index.js';
 import { callWithRetry } from '../../../src/client/connection/call-with-retry.js';
 import { defineEvents, type Projection } from '../../../src/client/index.js';
 import { PROJECTION } from '../../../src/client/projections/projection-info.js';
-import { parseEventId } from '../../../src/event/index.js';
+import { formatEventId } from '../../../src/event/index.js';
+import { Projections } from '../../../src/stream/projections.js';
+import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { setUp } from '../consume/release-fixture.js';
 import { Database, start, type Tables } from './fixture.js';
@@ -23,7 +26,7 @@ async function run<Out extends { id: string }>(
   const running = start<Out, Tables>(
     projection,
     (events, { transaction }) => {
-      transaction.counters.push(...events.map(({ id }) => parseEventId(id, 'id').counter));
+      transaction.counters.push(...events.map(ordinalOf));
       hasFailed = transaction.counters.includes(failsAt);
       if (hasFailed) throw new Error('the database is down');
     },
@@ -125,4 +128,55 @@ test('a replay is refused if a seek has made it unknown which events were handle
     .seek((await client.produce({ namespace: '/orders/1/placed' })).id);
   await next.create();
   await assert.rejects(next.replayMissed(), { code: 'POSITION_MISMATCH', message: /rebuild it/ });
+});
+
+for (const [place, before] of [
+  ['after a gap', []],
+  ["after another node's event", ['3/placed']],
+] as const)
+  for (const isReleased of [false, true])
+    test(`a replay starts ${place}${isReleased ? ', from the made-up id that 0.4.0 stored' : ''}`, async (context) => {
+      const { cluster, client, append, name } = await setUp(context);
+      const database = new Database();
+      const [old, next] = [client.typed(FIRST).projection(name), client.typed(SECOND).projection(name)];
+      await old.create();
+      let previous = '';
+      for (const path of ['1/placed', ...before])
+        previous = (await client.produce({ namespace: `/orders/${path}` })).id;
+      const missed = await client.produce({ namespace: '/orders/1/paid' });
+      await append('2/placed');
+      const handled = await run(old, database);
+
+      const madeUp = formatEventId({ counter: counter(missed.eventId.counter - 1), actor: actorId(1) });
+      const { change } = Projections.prototype;
+      const stop = new AbortController();
+      const starts: string[] = [];
+      const stopAtReplay: typeof change = function (this: Projections, record) {
+        if (record.action !== 'begin') return change.call(this, record);
+        starts.push(record.checkpoint);
+        stop.abort();
+        return change.call(this, isReleased ? { ...record, checkpoint: madeUp } : record);
+      };
+      context.mock.method(Projections.prototype, 'change', stopAtReplay);
+      await next.run(() => undefined, { checkpoint: database, signal: stop.signal });
+      await cluster.restart(1);
+      const reported = [(await next.info()).checkpoint, (await client.projections())[0]?.checkpoint];
+
+      const later = await client.produce({ namespace: '/orders/2/paid' });
+      assert.deepEqual(await run(next, database), [...handled, ordinalOf(missed), ordinalOf(later)]);
+      assert.deepEqual([...starts, ...reported], [previous, previous, previous]);
+    });
+
+test('waitFor finds an event that only the next release selects, whichever id precedes it', async (context) => {
+  const { client, append, name } = await setUp(context);
+  const database = new Database();
+  await append('1/placed');
+  for (const order of [1, 2]) {
+    const { id } = await client.produce({ namespace: `/orders/${order}/paid` });
+    await append(`${order + 1}/placed`);
+    await run(client.typed(FIRST).projection(name), database);
+    await assert.rejects(client.typed(SECOND).projection(name).waitFor(), {
+      message: new RegExp(`passed event ${id}`),
+    });
+  }
 });

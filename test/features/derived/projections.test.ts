@@ -3,12 +3,13 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import type { Event, ProjectionProgress } from '../../../src/client/index.js';
 import { shop } from '../../client/typed/shop.js';
+import { FUTURE_ID, GAP, idAt, ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { Database, fill, restoredCopy, retain, securedNode, start } from './fixture.js';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;
-const countersOf = (events: Event[]): number[] => events.map(({ counter }) => counter);
+const countersOf = (events: Event[]): number[] => events.map(ordinalOf);
 
 test(
   'a projection catches up in batches, follows, and resumes from its checkpoint',
@@ -33,9 +34,9 @@ test(
       code: 'DEADLINE_EXCEEDED',
       message: /no instance/,
     });
-    await assert.rejects(projection.waitFor('99.1'), { code: 'POSITION_MISMATCH' });
+    await assert.rejects(projection.waitFor(FUTURE_ID), { code: 'POSITION_MISMATCH' });
     run();
-    await client.projection('P').waitFor('7.1');
+    await client.projection('P').waitFor(await idAt(client, 7));
     assert.deepEqual(batches, [[1, 2], [3], [4], [7]]);
     assert.equal((await client.stream()).events, 7);
   }),
@@ -114,7 +115,7 @@ test(
     const [narrow, wide] = [client.projection('p', { glob: '/a' }), client.projection('p', { glob: '/*' })];
     const outdated = database.run(narrow);
     await narrow.waitFor();
-    await narrow.seek('2.1');
+    await narrow.seek(await idAt(client, 2));
     await narrow.waitFor();
     assert.deepEqual(database.tables.counters, [2, 3, 3]);
 
@@ -128,7 +129,7 @@ test(
     assert.deepEqual(database.tables.counters, [1, 2, 3]);
     assert.deepEqual(
       progress.map(({ position, end }) => `${position}/${end}`),
-      ['2/3', '3/3'],
+      [`${GAP + 2}/${GAP + 3}`, `${GAP + 3}/${GAP + 3}`],
     );
   }),
 );

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { ordinalOf } from '../../support/ids.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
@@ -33,10 +34,7 @@ test(
     assert.deepEqual([await load(client), await load(client)], ['5 of 5', '0 of 5']);
     assert.equal((await client.group('g').info()).lag, 0);
     await client.append([{ namespace: '/a/1' }], { expectNone: '/**/*', after });
-    assert.deepEqual(
-      (await toArray(client.read())).map(({ counter }) => counter),
-      [1, 2, 3, 4, 5, 6],
-    );
+    assert.deepEqual((await toArray(client.read())).map(ordinalOf), [1, 2, 3, 4, 5, 6]);
   }),
 );
 

@@ -8,6 +8,7 @@ import { releasedClient } from '../../cluster/compat/release-build.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { versionActive } from '../../cluster/migrate/releases.js';
 import { flipNear } from '../../offline/rescue-fixture.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
 import { assertGone, assertStored, NODE_ARGS, Person, populate } from './fixture.js';
@@ -94,7 +95,7 @@ test(
     const found: unknown[] = [];
     const { loss } = await salvageStream({
       dataDir,
-      actor: 1,
+      actor: FIRST_ACTOR,
       stream: 'default',
       backupDirectory,
       onEvents: async (events) => found.push(...events.map((event) => event.tags ?? [])) > 0,

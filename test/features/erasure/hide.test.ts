@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { FUTURE_ID, firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { fill, restoredCopy, securedNode } from '../derived/fixture.js';
 import { contents, mentions, Person } from './fixture.js';
@@ -10,7 +11,7 @@ import { contents, mentions, Person } from './fixture.js';
 const withStream = await securedNode();
 
 async function answers(client: FlotillaClient, root: string): Promise<unknown> {
-  const idsOf = async (options: object) => (await toArray(client.read(options))).map(({ counter }) => counter);
+  const idsOf = async (options: object) => (await toArray(client.read(options))).map(ordinalOf);
   return {
     all: await idsOf({}),
     glob: await idsOf({ glob: '/people/*' }),
@@ -57,7 +58,7 @@ test(
       await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
       assert.deepEqual(await toArray(client.read({ startAfter: id })), []);
     }
-    assert.match((await client.produce(other)).id, /0600001$/);
+    assert.equal(ordinalOf(await client.produce(other)), 6);
   }),
 );
 
@@ -74,12 +75,9 @@ test(
   'erasing by id removes only those events, and the list of erasures omits the selector',
   withStream(async ({ client }) => {
     await fill(client, '/a', 4);
-    const first = await client.erase({ ids: ['2.1', '3.7', '99.1'] }, { reason: 'request 481' });
-    const second = await client.erase({ ids: ['2.1', '4.1'], glob: '/a' });
-    assert.deepEqual(
-      (await toArray(client.read())).map(({ counter }) => counter),
-      [1, 3],
-    );
+    const first = await client.erase({ ids: [firstBatchId(2), '3.7', FUTURE_ID] }, { reason: 'request 481' });
+    const second = await client.erase({ ids: [firstBatchId(2), firstBatchId(4)], glob: '/a' });
+    assert.deepEqual((await toArray(client.read())).map(ordinalOf), [1, 3]);
     assert.deepEqual(
       (await toArray(client.erasures())).map(({ id, events, reason, complete }) => [id, events, reason, complete]),
       [
@@ -118,7 +116,7 @@ test(
       { actions: ['erase'], namespaces: ['/a'] },
     ] as const)
       await assert.rejects((await connectWith(grant)).erase({ glob: '/a' }), { code: 'PERMISSION_DENIED' });
-    const erasure = await (await connectWith({ actions: ['erase'] })).erase({ ids: ['1.1'] });
+    const erasure = await (await connectWith({ actions: ['erase'] })).erase({ ids: [firstBatchId(1)] });
     assert.match(erasure.account, /key-/);
     await erasure.purged();
     assert.equal((await (await connectWith({ actions: ['admin'] })).erase({ glob: '/a' })).events, 1);
@@ -147,7 +145,7 @@ test(
     const count = () =>
       client.aggregate('/a/1', 0, (sum) => sum + 1, { snapshot: { name: 'count', version: 1, every: 1 } }).read();
     assert.equal(await count(), 6);
-    await client.erase({ ids: ['2.1'] });
+    await client.erase({ ids: [firstBatchId(2)] });
     assert.deepEqual([await count(), await count()], [5, 5]);
   }),
 );
@@ -198,11 +196,11 @@ test(
     const group = client.group('mail', { order: 'all' });
     const delivered: number[] = [];
     for await (const delivery of group.deliveries()) {
-      if (delivered.push(delivery.event.counter) === 1) {
+      if (delivered.push(ordinalOf(delivery.event)) === 1) {
         await client.erase({ glob: '/ann' });
         await delivery.park('too late');
       } else await delivery.acknowledge();
-      if (delivery.event.counter === 5) break;
+      if (ordinalOf(delivery.event) === 5) break;
     }
     assert.deepEqual(delivered, [1, 4, 5]);
     await until('the group has no lag', async () => (await group.info()).lag === 0);
@@ -234,7 +232,7 @@ test(
     const group = client.group('mail', { order: 'all' });
     for await (const delivery of group.deliveries()) {
       await delivery.park('broken');
-      if (delivery.event.counter === 3) break;
+      if (ordinalOf(delivery.event) === 3) break;
     }
     await group.replayParked();
     await client.erase({ glob: '/ann' });
@@ -257,9 +255,10 @@ test(
       await client.produce({ namespace });
       await Promise.all(tails.map((tail) => tail.next()));
     }
+    const second = await idAt(client, 2);
     await client.erase({ glob: '/ann' });
     await client.produce({ namespace: '/last' });
-    const { value } = await client.read({ startAfter: '2.1', tail: true, signal: stop.signal }).next();
+    const { value } = await client.read({ startAfter: second, tail: true, signal: stop.signal }).next();
     assert.equal(value?.namespace, '/last');
   }),
 );

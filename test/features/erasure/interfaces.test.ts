@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 import { assertGone, contents, mentions, Person, versionIsActive } from './fixture.js';
@@ -50,7 +51,7 @@ test(
     });
     const { time: _, ...data } = JSON.parse(logged.text());
     const { id, account, reason } = erasure;
-    assert.deepEqual(data, { node: 1, stream: 'default', id, events: 2, copies: 0, account, reason });
+    assert.deepEqual(data, { node: node.actor, stream: 'default', id, events: 2, copies: 0, account, reason });
     await node.close();
     const log = readFileSync(node.logPath, 'utf8');
     assert.deepEqual([log.includes('request 481'), mentions(log, ann)], [true, false]);
@@ -82,7 +83,7 @@ test(
     );
     assert.match(await run('erasures list'), /\s1\s+0\s+anybody\s+purged\s+r481\n$/);
     await run(`erasures export -o ${list}`);
-    assert.match(await run(`erase --id 2.1 --backup ${backup} --yes`), /^Erased 1 event from/);
+    assert.match(await run(`erase --id ${firstBatchId(2)} --backup ${backup} --yes`), /^Erased 1 event from/);
     await run(`restore ${backup} --into copy --erasures ${list}`);
     assert.deepEqual(await contents(cluster.client({ stream: 'copy' })), (await contents(client)).slice(1));
     writeFileSync(list, '{"ranges":7}\n');

@@ -19,6 +19,7 @@ import type { PurgePacing } from '../../../src/stream/index.js';
 import type { RecordPurge } from '../../../src/stream/ports.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
+import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 import {
@@ -49,7 +50,7 @@ test(
     const markers = await plantEverywhere(cluster, context, [ann, bob]);
     await backUp({ client, stream: 'default', directory });
     const before = await contents(client);
-    await assertStoredEverywhere(replicaOf(cluster, 1), markers);
+    await assertStoredEverywhere(replicaOf(cluster, FIRST_ACTOR), markers);
     await assertStored(directory, markers);
 
     await (await client.erase(ann.selector)).purged();
@@ -63,7 +64,7 @@ test(
     await restoreInto({ client, backupDirectory: directory, stream: 'copy' });
     assert.deepEqual(await contents(cluster.client({ stream: 'copy' })), expected);
     await cluster.node(1).close();
-    assert.deepEqual((await verifyNode({ dataDir: cluster.dataDir, actor: 1 })).damages, []);
+    assert.deepEqual((await verifyNode({ dataDir: cluster.dataDir, actor: FIRST_ACTOR })).damages, []);
     await cluster.start();
     assert.deepEqual(await contents(client), expected);
   }),
@@ -77,7 +78,7 @@ test(
     const saved = join(cluster.dataDir, '..', 'saved');
     await populate(client, [ann]);
     await cluster.node(1).close();
-    cpSync(join(replicaOf(cluster, 1), 'segments'), saved, { recursive: true });
+    cpSync(join(replicaOf(cluster, FIRST_ACTOR), 'segments'), saved, { recursive: true });
     await cluster.start();
     const erasure = await client.erase(ann.selector);
     await erasure.purged();
@@ -86,10 +87,10 @@ test(
 
     // Put back a sealed segment from before the purge. Its checksum chain is the same as that of the purged segment.
     const [first = ''] = readdirSync(saved).sort();
-    rmSync(join(replicaOf(cluster, 1), 'segments', first), { recursive: true });
-    cpSync(join(saved, first), join(replicaOf(cluster, 1), 'segments', first), { recursive: true });
+    rmSync(join(replicaOf(cluster, FIRST_ACTOR), 'segments', first), { recursive: true });
+    cpSync(join(saved, first), join(replicaOf(cluster, FIRST_ACTOR), 'segments', first), { recursive: true });
     await assertStored(cluster.dataDir, ann.markers);
-    const node = { dataDir: cluster.dataDir, actor: 1, stream: 'default' };
+    const node = { dataDir: cluster.dataDir, actor: FIRST_ACTOR, stream: 'default' };
     const printed: unknown[] = [];
     const events = async (some: readonly unknown[]) => printed.push(...some) > 0;
     await dumpNode({ ...node, through: undefined }, { begin: async () => undefined, events });
@@ -119,7 +120,9 @@ test(
     await client.produce({ namespace: '/kept' });
     await client.setStream({ maxEvents: 1 });
     await until('retention has removed the events', async () => (await client.stream()).events === 1);
-    assert.ok(readFileSync(join(cluster.dataDir, 'node-1', 'groups', 'journal')).includes(ann.fields.data));
+    assert.ok(
+      readFileSync(join(cluster.dataDir, `node-${FIRST_ACTOR}`, 'groups', 'journal')).includes(ann.fields.data),
+    );
     const erasure = await client.erase(ann.selector);
     await erasure.purged();
     await assertGone(cluster.dataDir, ann.markers);
@@ -301,7 +304,7 @@ test(
     await client.append(['/bob', '/ann'].map((namespace) => ({ namespace })));
     for await (const delivery of client.group('mail', { order: 'all' }).deliveries()) {
       await delivery.park('broken');
-      if (delivery.event.counter === 2) break;
+      if (ordinalOf(delivery.event) === 2) break;
     }
     await client.group('mail').replayParked();
     await backUp({ client, stream: 'default', directory });

@@ -6,6 +6,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
 import { asRestored, purgeRecord } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { firstBatchId, ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { fill, retain, securedNode, start } from '../derived/fixture.js';
 import { contents, mentions, Person } from './fixture.js';
@@ -108,7 +109,7 @@ test(
       client.projection('view', { glob: '/*' }),
       async (events) => {
         if (seen.length === 0) await client.erase({ glob: '/ann' });
-        seen.push(...events.map(({ counter }) => counter));
+        seen.push(...events.map(ordinalOf));
       },
       { batchSize: 2 },
     );
@@ -143,7 +144,7 @@ test(
   'a condition from before several erasures fails only if it covers one of their events',
   withStream(async ({ client }) => {
     await client.append([{ namespace: '/a/1/x', type: 'named', tags: ['ann', 'vip'] }, { namespace: '/b' }]);
-    for (const id of ['1.1', '2.1']) await client.erase({ ids: [id] });
+    for (const id of [firstBatchId(1), firstBatchId(2)]) await client.erase({ ids: [id] });
     const append = (terms: object) =>
       client.append([{ namespace: '/out' }], {
         [CONDITION_TERMS]: [{ globs: [], erasureGeneration: 1, ...terms }],

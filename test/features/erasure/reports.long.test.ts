@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { GAP } from '../../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
@@ -29,12 +30,14 @@ test(
     await cluster.client().produce({ namespace: '/later' });
 
     const erase = startFlotilla(`erase --tag customer:5 --yes --wait -p ${cluster.node(1).port}`.split(' '));
-    const problem = 'node 3: it is unreachable and will purge when it returns\n';
+    const [one, two, three] = cluster.nodes.map(({ actor }) => actor);
+    const problem = `node ${three}: it is unreachable and will purge when it returns\n`;
     await until('it warns', () => erase.stderr.endsWith('\n'));
     assert.equal(erase.stderr, `warning: waiting for ${problem}`);
     const { stderr } = await until('both rows name the nodes that have purged', async () => {
       const listed = await run(cluster, 'erasures list');
-      return listed.stdout.match(/ purged on nodes 1 and 2; node 3 unreachable/g)?.length === 2 && listed;
+      const progress = new RegExp(` purged on nodes ${one} and ${two}; node ${three} unreachable`, 'g');
+      return listed.stdout.match(progress)?.length === 2 && listed;
     });
     assert.equal(stderr, `warning: ${problem}`);
 
@@ -80,7 +83,7 @@ test(
     const restored = await run(cluster, `${restore} --into copy`);
     assert.match(restored.stdout, /; left out 2 erased events\.\n$/);
     assert.equal(restored.stderr, '');
-    const partial = await run(cluster, `${restore} -d ${path('new')} -A 1 --through 2`);
+    const partial = await run(cluster, `${restore} -d ${path('new')} -A 1 --through ${GAP + 2}`);
     assert.match(partial.stdout, /; left out 1 erased event\n/);
     writeFileSync(list, '');
     const unfiltered = await run(cluster, `${restore} --into unfiltered`);

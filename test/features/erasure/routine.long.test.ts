@@ -9,6 +9,7 @@ import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing, RecordPurge } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
@@ -25,8 +26,8 @@ test(
       await (await client.erase({ glob: '/ann' })).purged();
     }
     await cluster.node(1).close();
-    assert.equal(readdirSync(join(cluster.dataDir, 'node-1', 'groups', '1', 'segments')).length, 2);
-    assert.deepEqual((await verifyNode({ dataDir: cluster.dataDir, actor: 1 })).damages, []);
+    assert.equal(readdirSync(join(cluster.dataDir, `node-${FIRST_ACTOR}`, 'groups', '1', 'segments')).length, 2);
+    assert.deepEqual((await verifyNode({ dataDir: cluster.dataDir, actor: FIRST_ACTOR })).damages, []);
     const refused = await startFlotilla(['resync', '-d', cluster.dataDir, '--stream', 'default']).result();
     assert.match(refused.stderr, /no majority without this replica/);
     await cluster.start();
@@ -131,7 +132,7 @@ test(
     await until('the node has its replicas', () => node.storedGroups().length === 2 + names.length);
     const groups = node.storedGroups().slice(2);
     await node.close();
-    const home = join(cluster.dataDir, 'node-1');
+    const home = join(cluster.dataDir, `node-${FIRST_ACTOR}`);
     for (const group of groups) rmSync(join(home, 'groups', String(group), 'marker'));
     await cluster.start();
     await until('the replicas vote', () => !readdirSync(join(home, 'groups')).join().includes('quarantined'));
@@ -163,7 +164,9 @@ test(
     });
     await (await client.erase({ glob: '/ann' })).purged();
     await Promise.all(cluster.nodes.map((node) => node.close()));
-    const verdicts = await Promise.all([1, 2, 3].map(async (actor) => (await verifyNode({ dataDir, actor })).damages));
+    const verdicts = await Promise.all(
+      cluster.nodes.map(async ({ actor }) => (await verifyNode({ dataDir, actor })).damages),
+    );
     assert.equal(verdicts.flat().length, 1);
     assert.match(verdicts.flat()[0]?.what ?? '', /never erased \(1, starting at counter 2\).*resync --raft-group 1/);
     const faulty = cluster.node(verdicts.findIndex(({ length }) => length > 0) + 1);

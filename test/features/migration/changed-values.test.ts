@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, USER } from './fixture.js';
 
 /** Stores and migrates one user that a sample of the oldest and newest events does not include. */
@@ -14,7 +14,7 @@ async function migrateWithRare(client: FlotillaClient, user: object, tagsOf?: Pa
 }
 
 test('migrate() adds the tag that a changed schema derives for a rare event', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   await migrateWithRare(cluster.client, { email: 'Ann' });
   const data = USER.extend({ email: z.string().toLowerCase() });
   const store = cluster.client.typed(defineEvents({ [REGISTERED]: { data, tags: (e) => ({ email: e.data.email }) } }));
@@ -22,7 +22,7 @@ test('migrate() adds the tag that a changed schema derives for a rare event', as
 });
 
 test('migrate() adds the tag that a changed branch derives for a rare event', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const guest = { email: 'ann', coupon: 'guest' };
   await migrateWithRare(cluster.client, guest, ({ email, coupon }) => ({
     email: coupon === 'guest' ? undefined : email,
@@ -31,7 +31,7 @@ test('migrate() adds the tag that a changed branch derives for a rare event', as
 });
 
 test('migrate() adds the tag that a new upcast derives for a rare event', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   await migrateWithRare(cluster.client, { email: 'ann+shop' });
   const store = cluster.client.typed(
     defineEvents({
@@ -49,7 +49,7 @@ test('migrate() adds the tag that a new upcast derives for a rare event', async 
 });
 
 test('a new version needs no scan if its tags come from parameters', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   await importUsers(cluster.client, 'ann');
   const first = defineEvents({ [REGISTERED]: { data: USER, tags: ({ params }) => ({ user: params.id }) } });
   const second = defineEvents({

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient, MigrationProgress } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, release, summaryOf, UNTAGGED } from './fixture.js';
 
@@ -20,7 +20,7 @@ async function countWith(client: FlotillaClient, tags: number): Promise<number> 
 
 test('an interrupted migration keeps commands stopped, and resumes at its recorded position', async (context) => {
   captureWarnings(context);
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   await cluster.client.typed(UNTAGGED).migrate();
   await importUsers(cluster.client, ...addresses(45_000));
   await assert.rejects(release(cluster.connect()).store.migrate(crashAfter(44_000)), /crash/);
@@ -38,7 +38,7 @@ test('an interrupted migration keeps commands stopped, and resumes at its record
 });
 
 test('changed values are completed after a crash, by concurrent migrations, across a failover', async () => {
-  await using cluster = await createTestCluster({ nodes: 3 });
+  await using cluster = await startTestCluster({ nodes: 3 });
   await importUsers(cluster.client, ...addresses(13_000));
   await release(cluster.client).store.migrate();
   const next = () => release(cluster.connect(), ({ email }) => ({ email: email.toUpperCase() })).store;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED } from './fixture.js';
 
 test('a new tag stops commands until migrate() has added it to the stored events', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client, connect } = cluster;
   const warnings = captureWarnings(context);
   assert.deepEqual(summaryOf(await client.typed(UNTAGGED).migrate()), ['DEFINITION_ADDED']);

@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
 import { TagWatch } from '../../../src/client/migration/tag-watch.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { idAt } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { restoredCopy, retain, securedNode } from '../derived/fixture.js';
@@ -157,7 +158,10 @@ test(
     const plain = client.typed(UNTAGGED);
     assert.deepEqual((await plain.migrate({ dryRun: true })).problems, []);
     const { problems } = await plain.migrate({ dryRun: true, validate: 'all' });
-    assert.match(problems[0]?.message ?? '', /cannot read at least 1 stored event, such as 0+26100001 \(email: /);
+    assert.match(
+      problems[0]?.message ?? '',
+      new RegExp(`cannot read at least 1 stored event, such as ${await idAt(client, 261)} \\(email: `),
+    );
     const { store } = release(client);
     const accept = ['INVALID_TAGS', { code: 'INVALID_EVENTS', template: '/other' }] as const;
     await assert.rejects(store.migrate({ accept }), { code: 'MIGRATION_REFUSED', message: /INVALID_EVENTS/ });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.js';
@@ -11,7 +11,7 @@ import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } f
 const INVALID = { email: 'ann', coupon: 7 };
 
 test('a rule warns of a stored event whose tag cannot be derived', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const warnings = captureWarnings(context);
   await cluster.client.produce({ namespace: '/users/9/registered', data: INVALID, tags: ['email:cy'] });
   const id = await importUsers(cluster.client, INVALID);
@@ -22,7 +22,7 @@ test('a rule warns of a stored event whose tag cannot be derived', async (contex
 
 for (const isAccepted of [false, true])
   test(`an erasure warns of an invalid event without the tag, accepted: ${isAccepted}`, async (context) => {
-    await using cluster = await createTestCluster();
+    await using cluster = await startTestCluster();
     const warnings = captureWarnings(context);
     const id = await importUsers(cluster.client, 'ann', INVALID);
     const { store } = release(cluster.client);
@@ -35,7 +35,7 @@ for (const isAccepted of [false, true])
   });
 
 test('migrate() names the projections that have passed an event that they now select', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const warnings = captureWarnings(context);
   await importUsers(client, 'ann');
@@ -57,7 +57,7 @@ test('migrate() names the projections that have passed an event that they now se
 });
 
 test('migrate() points out a template that may have been renamed', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   await cluster.client.typed(UNTAGGED).migrate();
   const added = defineEvents({ '/users/{user}/joined': {}, '/orders/{id}/placed': {} });
   const renamed = await cluster.client.typed(added).migrate({ dryRun: true });
@@ -69,7 +69,7 @@ test('migrate() points out a template that may have been renamed', async () => {
 });
 
 test('a key that is reused for another tag in the same namespace does not pass as a retry', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const warnings = captureWarnings(context);
   const post = (account: string, amount: number, idempotencyKey: string) => {
     const tags = [`account:${account}`];
@@ -87,7 +87,7 @@ test('a key that is reused for another tag in the same namespace does not pass a
 
 for (const closes of [false, true])
   test(`an untagged event in the middle of a long history is found, closing: ${closes}`, async (context) => {
-    await using cluster = await createTestCluster();
+    await using cluster = await startTestCluster();
     const [{ client }, warnings] = [cluster, captureWarnings(context)];
     await client.typed(UNTAGGED).migrate();
     const { store, register, isTaken } = release(client);
@@ -110,7 +110,7 @@ for (const [kind, readsAgain] of [
   ['typed', true],
 ])
   test(`a ${kind} condition warns if its tag was added after the read, read again: ${readsAgain}`, async (context) => {
-    await using cluster = await createTestCluster();
+    await using cluster = await startTestCluster();
     const [{ client }, warnings] = [cluster, captureWarnings(context)];
     const after = await importUsers(client, 'ann', 'bob');
     const [{ store }, query] = [release(client), { tags: ['email:ann'] }];
@@ -128,7 +128,7 @@ for (const [kind, readsAgain] of [
 
 for (const isAccepted of [false, true])
   test(`an erasure covers invalid events whose raw data gives the tag, accepted: ${isAccepted}`, async (context) => {
-    await using cluster = await createTestCluster();
+    await using cluster = await startTestCluster();
     captureWarnings(context);
     const { store } = release(cluster.client);
     await store.produce(store.event(REGISTERED, { id: 1 }, { email: 'ann' }));
@@ -146,7 +146,7 @@ for (const isAccepted of [false, true])
   });
 
 test('an erasure by a parameter covers an invalid event, or is refused if the tags function fails', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   captureWarnings(context);
   const id = await importUsers(cluster.client, { email: '', coupon: 7 }, {});
   const store = cluster.client.typed(
@@ -157,7 +157,7 @@ test('an erasure by a parameter covers an invalid event, or is refused if the ta
 });
 
 test('an erasure covers an invalid event that the recorded definition had no room to list', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const [{ client }, warnings] = [cluster, captureWarnings(context)];
   const listed = new Array(LIMITS.definitionSamples).fill({ ...INVALID, email: 'bob' });
   const valid = addresses(LIMITS.migrationSampleEvents + 1);
@@ -176,7 +176,7 @@ test('an erasure covers an invalid event that the recorded definition had no roo
 });
 
 test('a gap that opens after a migration has closed the last one is reported again', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const [{ client }, warnings] = [cluster, captureWarnings(context)];
   const { store, isTaken } = release(client);
   for (const email of ['ann', 'bob']) {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EventIndex } from '../../../src/stream/event-index/index.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -11,7 +12,7 @@ test(
     const isReported = async (): Promise<boolean> => {
       const found = await cluster.client.diagnose();
       findings = JSON.stringify(found);
-      return found.some(({ check, node }) => check === 'node' && node === 3);
+      return found.some(({ check, node }) => check === 'node' && node === FIRST_ACTOR + 2);
     };
     await cluster.kill(3);
     await until('node 3 is reported', isReported, { state: () => findings });
@@ -26,6 +27,6 @@ test('diagnose reports an index while it is being built', (t) =>
     assert.deepEqual(await find(), []);
     t.mock.getter(EventIndex.prototype, 'lagEvents', () => 1_000_000);
     const [finding] = await find();
-    assert.deepEqual([finding?.severity, finding?.node, finding?.stream], ['warning', 1, 'default']);
+    assert.deepEqual([finding?.severity, finding?.node, finding?.stream], ['warning', FIRST_ACTOR, 'default']);
     assert.match(finding?.evidence ?? '', /lacks 1000000 events/);
   })());

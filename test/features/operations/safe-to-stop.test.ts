@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+
+const [FIRST, SECOND, THIRD] = [`${FIRST_ACTOR}`, `${FIRST_ACTOR + 1}`, `${FIRST_ACTOR + 2}`];
 
 test(
   'cluster safe-to-stop refuses while another member is down, and agrees once it is back',
@@ -11,13 +14,13 @@ test(
     };
     await cluster.node(3).kill('SIGTERM');
     await cluster.client().produce({ namespace: '/missed' });
-    assert.deepEqual(await check('2', '--wait', '1ms'), [
+    assert.deepEqual(await check(SECOND, '--wait', '1ms'), [
       1,
-      'actor 2 is not safe to stop:\n  actor 3 is unreachable\n',
+      `actor ${SECOND} is not safe to stop:\n  actor ${THIRD} is unreachable\n`,
     ]);
-    assert.deepEqual(await check('3', '--wait', '50s'), [0, 'actor 3 is safe to stop\n']);
+    assert.deepEqual(await check(THIRD, '--wait', '50s'), [0, `actor ${THIRD} is safe to stop\n`]);
     cluster.node(3).start();
-    const [code, json] = await check('2', '--wait', '50s', '--json');
+    const [code, json] = await check(SECOND, '--wait', '50s', '--json');
     assert.deepEqual([code, JSON.parse(String(json))], [0, { safe: true, reasons: [], interruptedStreams: [] }]);
   }),
 );
@@ -25,9 +28,9 @@ test(
 test(
   'cluster safe-to-stop --strict refuses if a stream would become unavailable',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const args = ['cluster', 'safe-to-stop', '1', '--strict', '--wait', '1ms'];
+    const args = ['cluster', 'safe-to-stop', FIRST, '--strict', '--wait', '1ms'];
     const { code, stdout } = await cluster.command(cluster.node(1), args);
-    assert.equal(stdout, 'actor 1 is not safe to stop:\n  stream "default" has fewer than three replicas\n');
+    assert.equal(stdout, `actor ${FIRST} is not safe to stop:\n  stream "default" has fewer than three replicas\n`);
     assert.equal(code, 1);
   }),
 );

@@ -5,14 +5,16 @@ import { HistoryReader } from '../../../src/client/aggregates/history-reader.js'
 import { type Event, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
-import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
 import type { proto } from '../../../src/wire/index.js';
+import { ordinalOf } from '../../support/ids.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 
 const EVENT = { namespace: '/a' };
 
 async function start(context: TestContext, aggregateCacheBytes = 1 << 20) {
-  const cluster = await createTestCluster();
+  const cluster = await startTestCluster();
   context.after(() => cluster.close());
   const client = cluster.connect({ aggregateCacheBytes });
   const spies = (['readAll', 'readNew'] as const).map((name) => context.mock.method(HistoryReader.prototype, name));
@@ -224,7 +226,7 @@ async function injectFault(cluster: TestCluster, choice: number): Promise<void> 
 for (let seed = 1; seed <= scaled(1, 30); seed++)
   test(`no update is lost or applied twice and no load is stale under faults (seed ${seed})`, async (context) => {
     const lost = loseReceipts(context, seededRandom(seed));
-    await using cluster = await createTestCluster({ nodes: 3 });
+    await using cluster = await startTestCluster({ nodes: 3 });
     await cluster.client.setStream({ maxEvents: 40 });
     const chains = new Map(['a', 'b', 'c', 'tagged'].map((name) => [name, [] as Link[]]));
     const isRemoved = async (id: string) => id < ((await persist(() => cluster.client.stream())).firstId ?? '');
@@ -271,7 +273,7 @@ for (let seed = 1; seed <= scaled(1, 30); seed++)
     await Promise.allSettled(workers);
     await Promise.all([...workers, ...faults]);
     assert.ok(lost.count > 0 && faults.length > 0 && (await isRemoved(chains.get('a')?.[0]?.id ?? '9')));
-    assert.equal((await cluster.client.stream()).nextCounter - 1, [...chains.values()].flat().length);
+    assert.equal(ordinalOf((await cluster.client.stream()).nextCounter) - 1, [...chains.values()].flat().length);
     for (const links of chains.values()) {
       links.sort((left, right) => left.id.localeCompare(right.id));
       for (const [at, { id, after }] of links.entries()) {

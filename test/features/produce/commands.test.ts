@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
 
 const add = (name: string, data: number): EventInput => ({ namespace: `/accounts/${name}`, data });
 const amountOf = (event: Event): number => Number(event.json());
@@ -17,7 +17,7 @@ function testBoth(
 ): void {
   for (const aggregateCacheBytes of [0, 1 << 20])
     test(`${title}${aggregateCacheBytes > 0 ? ', with a cache' : ''}`, async (context) => {
-      await using cluster = await createTestCluster();
+      await using cluster = await startTestCluster();
       await body(cluster.connect({ aggregateCacheBytes }), cluster.client, context);
     });
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { outputOf } from '../../support/docs.js';
+import { FUTURE_ID } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';
 
@@ -52,7 +53,7 @@ test(
     const outcomes = await Promise.allSettled(
       Array.from({ length: NAMES }, (_, at) => {
         const namespace = `/users/${at}`;
-        return client.append([{ namespace }], { expectNone: namespace, after: at === 99 ? '9999.1' : undefined });
+        return client.append([{ namespace }], { expectNone: namespace, after: at === 99 ? FUTURE_ID : undefined });
       }),
     );
     const refusals = outcomes.flatMap((each, at) => (each.status === 'rejected' ? `${at}: ${each.reason}` : []));

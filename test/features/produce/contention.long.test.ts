@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
 
 test('20 clients that contend for one aggregate need at most four attempts per command', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   let attempts = 0;
   const contend = async (): Promise<void> => {
     const counter = cluster.connect().aggregate('/counter', 0, (count) => count + 1);

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type Event, type FlotillaClient } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { FUTURE_ID, firstBatchId, idAt } from '../../support/ids.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { captureWarnings } from '../../support/warnings.js';
 
-const cluster = await createTestCluster({ nodes: 1 });
+const cluster = await startTestCluster({ nodes: 1 });
 after(() => cluster.close());
 
 const PAID = '/accounts/{id}/paid';
@@ -67,7 +68,7 @@ test('asOf folds in log order, and leaves the cache and the snapshots alone', as
   const saved = store.aggregate('/accounts/ann', [] as unknown[], (all, { data }) => [...all, data], { snapshot });
   for (const account of [store.aggregate(Account, ANN), saved, store.aggregate(Account, ANN), saved]) {
     assert.deepEqual(await account.read({ asOf: second }), [1, 2]);
-    assert.deepEqual(await account.read({ asOf: '1.1' }), [1]);
+    assert.deepEqual(await account.read({ asOf: await idAt(client, 1) }), [1]);
     assert.deepEqual(await account.read({ asOf: new Date(MOON) }), []);
     assert.deepEqual(await account.read({ asOf: 0 }), [3]);
     assert.deepEqual(await account.read({ asOf: '2025-01-01' }), [1, 3]);
@@ -75,7 +76,7 @@ test('asOf folds in log order, and leaves the cache and the snapshots alone', as
   }
   for (const asOf of ['', '2024', 'last week', 3, 1.7e9, null, new Date(Number.NaN)])
     await assert.rejects(saved.read({ asOf } as never), { ...INVALID, message: /^asOf: / });
-  await assert.rejects(saved.read({ asOf: '99.1' }), { code: 'POSITION_MISMATCH' });
+  await assert.rejects(saved.read({ asOf: FUTURE_ID }), { code: 'POSITION_MISMATCH' });
   await assert.rejects(saved.read({ until: MOON } as never), /did you mean "asOf"/);
   await assert.rejects(saved.load({ asOf: MOON } as never), INVALID);
 });
@@ -90,7 +91,7 @@ test('a state that holds typed events keeps their times in commands and snapshot
   };
   const account = store.aggregate('/accounts/ann', [], keep, { snapshot: { name: 'events', version: 1, every: 1 } });
   const receipt = await account.change(() => [paid(1, MOON), paid(2)]);
-  const expected = [new Date(MOON), (await store.get('2.1')).timestamp];
+  const expected = [new Date(MOON), (await store.get(firstBatchId(2))).timestamp];
   assert.deepEqual(
     receipt?.state.map(({ occurredAt }) => occurredAt),
     expected,
@@ -160,7 +161,7 @@ test('a view adds its metadata on every path, and nowhere else', async () => {
   await view.produce({ ...audit, metadata: { user: 'own' } });
   await client.produce(audit);
   assert.deepEqual(await usersOf(client), [...new Array(20).fill('u7'), 'own', undefined]);
-  assert.deepEqual((await client.get('21.1')).toJSON().metadata, { tenant: 'a', user: 'own' });
+  assert.deepEqual((await client.get(await idAt(client, 21))).toJSON().metadata, { tenant: 'a', user: 'own' });
 
   for (const each of [client.typed(bank), store.withMetadata({ user: '' })]) {
     await assert.rejects(each.produce(audit), /requires "user"/);

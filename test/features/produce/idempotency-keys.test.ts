@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { ordinalOf } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -66,7 +67,7 @@ test(
       producer.append(order('3')),
     ]);
     const outcomes = results.map((result) =>
-      result.status === 'fulfilled' ? result.value.eventId.counter : result.reason.code,
+      result.status === 'fulfilled' ? ordinalOf(result.value) : result.reason.code,
     );
     assert.deepEqual(outcomes, [2, 1, 3, 'SEQUENCE_REUSED', 4]);
     assert.equal(producer.lastSequence, 3);

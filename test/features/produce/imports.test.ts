@@ -5,6 +5,7 @@ import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents, type FlotillaClient, type ImportRow } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { linesOf } from '../../support/docs.js';
+import { idAt, ordinalOf } from '../../support/ids.js';
 import { textsOf } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
@@ -21,7 +22,7 @@ test(
   withStream(async ({ client, context }) => {
     const warnings = captureWarnings(context);
     assert.deepEqual(await linesOf('guides/importing.md', 'rowsAfter', { client }), ['2', '0', 'true']);
-    assert.deepEqual((await client.get('1.1')).occurredAt, new Date('2024-03-01T09:00Z'));
+    assert.deepEqual((await client.get(await idAt(client, 1))).occurredAt, new Date('2024-03-01T09:00Z'));
     assert.deepEqual(warnings, []);
   }),
 );
@@ -50,6 +51,8 @@ test(
     const copy = await restoredCopy(fixture);
     const report = await copy.import('OLD', sourceOf(upTo(6)));
     assert.deepEqual(report, { imported: 1, total: 6, cursor: 6, dropped: {}, receivers: [] });
+    // The copy inherits the limit, and a read fails if retention overtakes it.
+    await retain(copy, 3);
     assert.equal(await stored(copy), '4 6');
     for (const ids of [upTo(6), [4, 6]]) {
       const { ok, matched, removed } = await copy.verifyImport('old', sourceOf(ids));
@@ -286,7 +289,7 @@ test(
     const { differences, dropped: _, ...counts } = await client.verifyImport('old', () => rows);
     assert.deepEqual(counts, { ok: false, matched: 6, pending: 1, removed: 0, changed: 1, missing: 1, unexpected: 1 });
     assert.deepEqual(
-      differences.map(({ message }) => message.replace(/0+(\d+)00001/, '$1')),
+      differences.map(({ message }) => message.replace(/\d{25}/, (id) => String(ordinalOf(id)))),
       [
         'the row with cursor 3 has no event at its position',
         'event 10 has no row at its position',

@@ -12,6 +12,7 @@ import {
   verifyNode,
 } from '../../../src/offline/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
@@ -58,7 +59,7 @@ for (const isExpired of [false, true])
     await assertGone(folder, [marker]);
     assert.deepEqual((await verifyBackup(folder)).damages, []);
     await store.close();
-    assert.deepEqual((await verifyNode({ dataDir: fixture.path('data'), actor: 1 })).damages, []);
+    assert.deepEqual((await verifyNode({ dataDir: fixture.path('data'), actor: FIRST_ACTOR })).damages, []);
     await eraseInBackup({ directory: fixture.url, filter, purgeNow: true });
     assert.deepEqual(await eraseInBackup({ directory: fixture.url, filter, dryRun: true }), { events: 0, copies: 0 });
   });
@@ -72,7 +73,7 @@ test("a successor's erasure removes a schedule's event from the history that it 
   await first.client.recurring('job').set({ everyMs: DAY, event });
   await first.close();
   const dataDir = fixture.path('successor');
-  const { history } = await restoreFrom({ backupDirectory: url, dataDir, actor: 1, replace: true });
+  const { history } = await restoreFrom({ backupDirectory: url, dataDir, actor: FIRST_ACTOR, replace: true });
   const withEvents = async () => (await previewRestore({ backupDirectory: url, history })).streams[0]?.pausedSchedules;
   const second = await fixture.open({}, { dataDir });
   await untilBackedUp(second.client);

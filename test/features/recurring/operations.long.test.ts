@@ -6,10 +6,11 @@ import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { openObjectStore } from '../../../src/objects/index.js';
 import { backUp, restoreInto, verifyBackup, verifyNode } from '../../../src/offline/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { outputOf } from '../../offline/restore-fixture.js';
 import { expectedTimes, ZONES } from '../../support/clock-changes.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
+import { startTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
@@ -26,7 +27,7 @@ async function pausesOf(client: FlotillaClient): Promise<string[]> {
 }
 
 test('a year with leader changes has each occurrence exactly once', async () => {
-  await using cluster = await createTestCluster({ nodes: 3 });
+  await using cluster = await startTestCluster({ nodes: 3 });
   const { client } = cluster;
   const advanceTo = (ms: number) => cluster.advanceTime(Math.max(0, ms - cluster.now()));
   const startMs = cluster.now() - (cluster.now() % DAY) + 1.5 * DAY;
@@ -60,7 +61,7 @@ test('a year with leader changes has each occurrence exactly once', async () => 
 });
 
 test('more simultaneous occurrences than fit in one record all run', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   await cluster.advanceTime(DAY - (cluster.now() % DAY));
   const set = (name: string) => client.recurring(name).set({ cron: '0 12 * * *', event: { namespace: `/${name}` } });
@@ -152,7 +153,7 @@ test('an erasure purges current, replaced and deleted events from the node and i
   await restoreInto({ client, backupDirectory: directory, stream: 'copy' });
   assert.deepEqual(await pausesOf(store.connect({ stream: 'copy' })), ['a restored', 'b restored', 'd erased']);
   await store.close();
-  assert.deepEqual((await verifyNode({ dataDir: fixture.path('data'), actor: 1 })).damages, []);
+  assert.deepEqual((await verifyNode({ dataDir: fixture.path('data'), actor: FIRST_ACTOR })).damages, []);
   assert.deepEqual(await (await fixture.open(flags)).client.recurringSchedules(), before);
 });
 
@@ -231,7 +232,7 @@ test(
 );
 
 test('set() warns only if it drops a time zone other than UTC', async (context) => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const warnings = captureWarnings(context);
   const schedule = cluster.client.recurring('zoned');
   for (const timeZone of [undefined, 'Etc/UTC', undefined, 'Europe/Paris', 'UTC', 'Asia/Tokyo', undefined])

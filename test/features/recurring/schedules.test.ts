@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents, type FlotillaClient, type RecurringOptions } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -24,7 +24,7 @@ async function findings(client: FlotillaClient): Promise<string> {
 }
 
 test('a nightly job runs every night, although one run is parked and its group is reset', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   await cluster.advanceTime(DAY - (cluster.now() % DAY));
   await client.recurring('nightly').set({ cron: '30 2 * * *', event });
@@ -39,7 +39,7 @@ test('a nightly job runs every night, although one run is parked and its group i
 });
 
 test('set, pause, resume, trigger and delete keep the rhythm', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const { schedule, set, hours } = await hourly(client);
   await cluster.advanceTime(1.5 * HOUR);
@@ -63,7 +63,7 @@ test('set, pause, resume, trigger and delete keep the rhythm', async () => {
 });
 
 test('after an outage only the latest occurrence runs, and retention deletes everything', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { hours } = await hourly(cluster.client);
   await cluster.kill(1);
   await cluster.advanceTime(5.5 * HOUR);
@@ -79,7 +79,7 @@ test('after an outage only the latest occurrence runs, and retention deletes eve
 });
 
 test('advanceTime() runs close occurrences after a long quiet period', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   await client.setStream({ maxAgeMs: 1000 * DAY });
   await client.produce({ namespace: '/other' });
@@ -90,9 +90,11 @@ test('advanceTime() runs close occurrences after a long quiet period', async () 
 });
 
 test('an invalid schedule is refused, and nothing is stored', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const cron = '0 2 * * *';
+  // The record of the gap follows the first event.
+  await client.produce(event);
   const { logIndex } = await client.produce(event);
   for (const [options, message] of [
     ...['61 * * * *', '* * *', 'daily', ' ', '*/0 * * * *', '2040-01-01T00:00:00', '@reboot', '0 0 0 1 1 * 2040'].map(
@@ -124,7 +126,7 @@ test('an invalid schedule is refused, and nothing is stored', async () => {
 });
 
 test('a schedule waits while a schema refuses its event, and the others run', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const { schedule, set, hours } = await hourly(client, { ...event, data: {} });
   await client.recurring('other').set({ everyMs: HOUR, event: { namespace: '/other' } });
@@ -139,7 +141,7 @@ test('a schedule waits while a schema refuses its event, and the others run', as
 });
 
 test('a typed event keeps its version, tags and default metadata', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const events = defineEvents({
     '/plans/{id}/due': {
       version: 2,
@@ -157,7 +159,7 @@ test('a typed event keeps its version, tags and default metadata', async () => {
 });
 
 test('set() accepts the result of info(), unless that would ignore a pause or encode the data twice', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const notes = cluster.client.typed(defineEvents({ '/note': { data: z.string() } }));
   const [typed, plain] = [notes.recurring('a'), cluster.client.recurring('a')];
   const info = await typed.set({ everyMs: DAY, event: notes.event('/note', {}, 'hello') });
@@ -171,7 +173,7 @@ test('set() accepts the result of info(), unless that would ignore a pause or en
 });
 
 test('an erasure stops a schedule unless it selects single occurrences', async () => {
-  await using cluster = await createTestCluster();
+  await using cluster = await startTestCluster();
   const { client } = cluster;
   const tags = ['customer:ann'];
   const { schedule, set, hours } = await hourly(client, { ...event, tags });

@@ -1,21 +1,23 @@
 /** Every indexed query must return the same result as a full scan, despite faults in the log and the index files. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { scaled } from '../../support/scale.js';
+import '../../support/varied-ids.js';
 import { addRandomTags, compareWithScan, loads, RandomInputs } from './scan-model.js';
 
-const ACTORS = [1, 2, 3];
+const ACTORS = [FIRST_ACTOR, FIRST_ACTOR + 1, FIRST_ACTOR + 2];
 const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);
 
 /** Appends one record of up to three batches. */
 async function append(cluster: TestCluster, leader: number, draws: RandomInputs) {
   const stream = cluster.stream(leader);
   for (let batches = draws.pick([1, 1, 3]); batches > 0; batches--)
-    trackPromise(stream.proposeFor(actorId(draws.pick([1, 1, 1, 2])), packBody(draws.batch(stream.state.nextCounter))));
+    trackPromise(stream.proposeFor(stream.group.self, packBody(draws.batch(stream.state.nextCounter))));
   await cluster.propagateCommit();
 }
 
@@ -55,7 +57,7 @@ const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Rando
     await cluster.advance(500);
   },
   async snapshot(cluster, leader, draws) {
-    const { actor, storage } = cluster.node((leader % 3) + 1);
+    const { actor, storage } = cluster.node(FIRST_ACTOR + ((leader - FIRST_ACTOR + 1) % 3));
     const { snapshots } = storage;
     cluster.cut(actor);
     for (let count = 0; count < 5; count++) await append(cluster, leader, draws);
@@ -101,7 +103,11 @@ const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Rando
 for (let seed = 1; seed <= scaled(3, 150); seed++) {
   test(`indexed queries equal a full scan across faults, with seed ${seed}`, async () => {
     const draws = new RandomInputs(seededRandom(seed));
-    const cluster = new TestCluster({ cacheBytes: 20_000, segmentBytes: [2048, 16_384, 131_072][seed % 3] });
+    const cluster = new TestCluster({
+      founders: ACTORS,
+      cacheBytes: 20_000,
+      segmentBytes: [2048, 16_384, 131_072][seed % 3],
+    });
     const faults = Object.values(FAULTS);
     loads.answered = 0;
     for (const fault of [...faults.map(() => draws.pick(faults)), ...faults]) {
@@ -119,30 +125,30 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
 
 test('a crash at any step of a flush or merge loses no durable run and changes no query result', async () => {
   const fill = async (changesMax: number) => {
-    const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 512 });
-    await cluster.elect(1);
-    filesOf(cluster, 1).changesMax = changesMax;
+    const cluster = new TestCluster({ founders: [FIRST_ACTOR], cacheBytes: 1, segmentBytes: 512 });
+    await cluster.elect(FIRST_ACTOR);
+    filesOf(cluster, FIRST_ACTOR).changesMax = changesMax;
     const draws = new RandomInputs(seededRandom(7));
     for (let record = 0; record < 6; record++) {
       const events = Array.from({ length: 12 }, () => ({
         namespace: draws.namespace().slice(0, 20),
         data: Buffer.alloc(50),
       }));
-      await Promise.all([cluster.stream(1).submit(packBody(events)), cluster.propagateCommit()]);
+      await Promise.all([cluster.stream(FIRST_ACTOR).submit(packBody(events)), cluster.propagateCommit()]);
     }
     return cluster;
   };
-  const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), 1);
+  const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), FIRST_ACTOR);
   const end = changes.findLastIndex((change) => /^remove .*run$/.test(change)) + 1;
   const merge = changes.slice(0, end).findLastIndex((change) => change.startsWith('create'));
   assert.ok(merge > 12 && end > merge, changes.join());
   for (let step = merge - 12; step <= end; step++) {
     for (const cutsPower of [false, true]) {
       const cluster = await fill(step);
-      const files = filesOf(cluster, 1);
-      restart(cluster, 1, cutsPower);
-      await cluster.elect(1);
-      await compareWithScan(cluster, 1, new RandomInputs(seededRandom(step)));
+      const files = filesOf(cluster, FIRST_ACTOR);
+      restart(cluster, FIRST_ACTOR, cutsPower);
+      await cluster.elect(FIRST_ACTOR);
+      await compareWithScan(cluster, FIRST_ACTOR, new RandomInputs(seededRandom(step)));
       await cluster.settle();
       const firstRuns = files.changes.filter((change) => change === changes[0]);
       assert.equal(firstRuns.length, 1, `the index was rebuilt after ${changes[step - 1]}`);

@@ -16,6 +16,7 @@ import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import type { TestCluster } from '../../support/fakes/test-cluster.js';
+import { FIRST_ACTOR, GAP } from '../../support/ids.js';
 
 /** Includes names that are prefixes of each other, and names whose UTF-8 and UTF-16 orders differ. */
 const PARTS = ['1', '10', '1-', '2', 'é', '\uffee', '😀', '.x', 'X', 'long'.repeat(60)];
@@ -103,7 +104,7 @@ export class RandomInputs {
         tags: this.maybe(this.tags(this.pick([1, 1, 2, 3, 9])), 0.6),
         contentType: this.maybe(this.pick(['application/json', 'text/plain'])),
         metadata: this.maybe(new Map([['k', `ü${at}`]]), 0.1),
-        parentId: this.maybe({ counter: counter(parent), actor: actorId(this.pick([1, 1, 1, 2])) }, 0.6),
+        parentId: this.maybe({ counter: counter(parent), actor: actorId(FIRST_ACTOR + this.below(3)) }, 0.6),
       };
     });
   }
@@ -252,7 +253,7 @@ async function compareGet(stream: Stream, all: Event[], draws: RandomInputs) {
     assert.deepEqual(found && eventToJson(found), eventToJson(event));
     assert.deepEqual((await stream.events.locate(event.id.counter))?.id, event.id);
   }
-  for (const absent of [stream.first.firstCounter - 1, stream.first.firstCounter + all.length])
+  for (const absent of [stream.first.firstCounter - 1, GAP, (all.at(-1)?.id.counter ?? 0) + 1])
     assert.equal(await stream.events.get(counter(absent), UNSLICED), undefined);
 }
 

@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test';
 import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { Network, type ProxyLaunchOptions } from '../faults/network.js';
+import { firstActorOf, type IdOptions } from '../ids.js';
 import { scaled } from '../scale.js';
 import { until } from '../until.js';
 import { ClusterNode, type DumpedEvent } from './cluster-node.js';
@@ -15,7 +16,7 @@ import { freePorts } from './free-ports.js';
 import { callCli } from './in-process-cli.js';
 import { TestKey } from './secure-cluster.js';
 
-export interface ClusterOptions {
+export interface ClusterOptions extends IdOptions {
   /** The number of nodes. Default: 3. */
   readonly nodes?: number;
   /** Additional command-line arguments for every node. */
@@ -30,6 +31,8 @@ export interface ClusterOptions {
   readonly isSecure?: boolean;
   /** Whether the nodes run in the test's own process, which costs far less CPU time. See {@link EmbeddedNode}. */
   readonly isEmbedded?: boolean;
+  /** The actor id of the first node. Default: 1 for processes. Embedded nodes have varied ids unless `pristine`. */
+  readonly firstActor?: number;
 }
 
 /** A cluster of real nodes on loopback that share one temporary data directory. */
@@ -52,35 +55,36 @@ export class Cluster {
   /** Allocates ports and directories without starting any node. */
   static async plan(options: ClusterOptions = {}): Promise<Cluster> {
     const { nodes: count = 3, args = [], spell = (port) => `127.0.0.1:${port}` } = options;
+    const { firstActor = options.isEmbedded === true ? firstActorOf(options) : 1 } = options;
     // Loading must not count toward the deadline for becoming ready.
     if (options.isEmbedded === true) await loadServer();
     const folder = mkdtempSync(join(tmpdir(), 'flotilla-cluster-'));
     const ports = await freePorts(count);
     const proxies =
       options.proxies === true
-        ? await Network.between(ports.map((port, from) => ({ actor: from + 1, port })))
+        ? await Network.between(ports.map((port, from) => ({ actor: firstActor + from, port })))
         : undefined;
     const launchOptions = await options.startProxies?.(ports);
     const keys = options.isSecure === true ? [new TestKey(folder, 'cluster.key')] : [];
     const nodes = ports.map((port, from) => {
       const peers = ports.flatMap((other, to) => (to === from ? [] : [spell(other, from, to)]));
       return new (options.isEmbedded === true ? EmbeddedNode : ClusterNode)({
-        actor: from + 1,
+        actor: firstActor + from,
         port,
         dataDir: join(folder, 'data'),
         peers,
         args,
-        logPath: join(folder, `node-${from + 1}.log`),
-        dialling: launchOptions?.[from] ?? proxies?.dialling(from + 1),
+        logPath: join(folder, `node-${firstActor + from}.log`),
+        dialling: launchOptions?.[from] ?? proxies?.dialling(firstActor + from),
         keys,
       });
     });
     return new Cluster(folder, nodes, proxies);
   }
 
-  /** Returns the node with this actor id. Ids start at 1. */
+  /** Returns the node with this actor id, or with this number from 1. */
   node(actor: number): ClusterNode {
-    const node = this.nodes[actor - 1];
+    const node = this.nodes.find((each) => each.actor === actor) ?? this.nodes[actor - 1];
     assert.ok(node !== undefined, `there is no node ${actor}`);
     return node;
   }
