@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { releaseBuild } from '../../cluster/compat/release-build.js';
+import { freePort } from '../../support/processes/free-ports.js';
+import { programArguments } from '../../support/processes/program.js';
+import { scratchRoot } from '../../support/scratch-root.js';
+import type { Program } from './programs.js';
+
+const RUNNER = fileURLToPath(new URL('run-programs.ts', import.meta.url));
+
+export interface Outcome {
+  /** The values that the program passed to `observe`, and the code of its `error`. Builds must agree on these. */
+  readonly observed: Readonly<Record<string, unknown>>;
+  /** The texts of warnings and errors, which may change. */
+  readonly messages: readonly string[];
+}
+
+/** Runs the programs in one process, with a release or else with the current code. */
+export async function outcomesOf(programs: readonly Program[], release?: string): Promise<Outcome[]> {
+  const modules = release === undefined ? [] : [pathToFileURL(join(await releaseBuild(release), 'dist')).href];
+  const cwd = await mkdtemp(join(scratchRoot(), 'meanings-'));
+  try {
+    await writeFile(join(cwd, 'sources.json'), JSON.stringify(programs.map(({ source }) => source)));
+    const args = [...programArguments(RUNNER), String(await freePort()), ...modules];
+    // The commands must not see the developer's variables or contexts.
+    const env = { XDG_CONFIG_HOME: cwd };
+    // In so short a run, the optimizing compiler costs more CPU time than it saves.
+    const child = spawn(process.execPath, ['--no-opt', ...args], { cwd, env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+    assert.equal(code, 0, stderr);
+    return JSON.parse(await readFile(join(cwd, 'outcomes.json'), 'utf8'));
+  } finally {
+    await rm(cwd, { recursive: true, force: true });
+  }
+}
