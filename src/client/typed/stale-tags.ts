@@ -54,19 +54,24 @@ function ofDraft(input: Input, kind: Kind, derived: Derived, extra: readonly str
     (draft) => draft?.namespace === input.namespace && isDeepStrictEqual(draft.derivedTags, derived.tags),
   );
   const original = [ofTags, ofMetadata].find((draft) => draft !== undefined && isSpreadOf(draft, input, kind));
+  const staleOf = ({ derivedTags, passedTags }: OriginalDraft): string[] =>
+    extra.filter((tag) => derivedTags.includes(tag) && !passedTags.includes(tag));
   if (original === undefined) {
     if (isUnchanged || (ofTags && ofTags.template !== kind.template.text)) return [];
+    // A literal with a type equals a copy whose type was replaced, or that was made field by field.
+    if (ofTags && input.type !== undefined && input.template === undefined) warnOfGuess(kind, 'with', staleOf(ofTags));
     return undefined;
   }
-  const stale = extra.filter((tag) => original.derivedTags.includes(tag) && !original.passedTags.includes(tag));
-  if (original === ofTags && !isUnchanged) return stale;
-  // The input combines two drafts, or has both new data and a new list of tags.
+  const stale = staleOf(original);
+  const mayBeLiteral = input.template === undefined && ofData !== original && input.namespace !== original.namespace;
+  if (original === ofTags && !isUnchanged && !mayBeLiteral) return stale;
+  // The input combines two drafts, shares only its tags with one, or has both new data and a new list of tags.
   warnOfGuess(kind, isUnchanged ? 'with' : 'without', stale);
   return isUnchanged ? [] : stale;
 }
 
 function isSpreadOf({ template, type, version }: OriginalDraft, input: Input, kind: Kind): boolean {
-  return template === kind.template.text && type === input.type && (version === 1 || input.template === template);
+  return template === kind.template.text && (version === 1 ? type === input.type : input.template === template);
 }
 
 /** After JSON or a clone, nothing shows whether the data or the tags were replaced. */

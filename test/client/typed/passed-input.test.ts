@@ -74,6 +74,24 @@ for (const version of [1, 2]) {
   });
 }
 
+test('a changed copy with another type loses its earlier tags, or warns if it equals a literal', (context) => {
+  const codes = captureCodes(context);
+  const corrected = (version: number) => {
+    const { draft, tagsOf } = define({ data: transfer, tags }, version);
+    return tagsOf({ ...draft({ from: 'ann' }, { tags: [BOB] }), type: 'corrected', data: { from: 'eve' } });
+  };
+  assert.deepEqual([corrected(2), codes], [[BOB, EVE], []]);
+  assert.deepEqual([corrected(1), codes], [[ANN, BOB, EVE], ['FLOTILLA_COPIED_TAGS']]);
+});
+
+test('warns if it drops a tag of an input that shares only its tags and type with a draft', (context) => {
+  const codes = captureCodes(context);
+  const events = defineEvents({ '/sent/{id}': { data: transfer, tags } });
+  const other = events.event('/sent/{id}', { id: 1 }, { from: 'bob' });
+  const [stored] = events.encode([{ namespace: '/sent/2', type: other.type, data: { from: 'ann' }, tags: other.tags }]);
+  assert.deepEqual([stored?.tags, codes], [[ANN], ['FLOTILLA_COPIED_TAGS']]);
+});
+
 test("a draft keeps its version if it is given another event's metadata", (context) => {
   const codes = captureCodes(context);
   const { draft, events } = define({ data: transfer.optional() });
