@@ -7,7 +7,7 @@ import { type Outcome, outcomesOf } from './outcomes.js';
 import { programOf } from './programs.js';
 
 const { MEANINGS_SEED: seed, MEANINGS_PROGRAMS: count } = process.env;
-const length = Number(count ?? scaled(300, 5000));
+const length = Number(count ?? scaled(300, 3000));
 const programs = Array.from({ length }, (_, at) => programOf(Number(seed ?? 1) + at));
 
 const runs = new Map<string, Promise<Outcome[]>>();

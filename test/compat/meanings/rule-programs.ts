@@ -16,14 +16,15 @@ export interface RuleProgram {
 }
 
 export function ruleProgram(random: Random, root: string): RuleProgram {
-  const names = several(random, NAMES, 1, 5);
+  const names = several(random, NAMES, 2, 6);
   const pathOf = (some: readonly string[]): string => root + some.map((name) => `/${name}s/{${name}}`).join('');
-  const tags = several(random, [...names, 'email'], 1, 2);
+  const tags = several(random, [...names, 'email'], 1, random() < 0.3 ? 2 : 1);
   const prefix = names.slice(0, between(random, 1, names.length));
   const params = several(random, names, 0, 1);
-  const scope = pick<RuleProgram['scope']>(random, [pathOf(prefix), { tags }, { tags }, { tags, params }]);
+  const scope = pick<RuleProgram['scope']>(random, [pathOf(prefix), { tags }, { tags }, { tags }, { tags, params }]);
   const required = typeof scope === 'string' ? prefix : [...tags, ...(scope.params ?? [])];
-  const extra = several(random, NAMES, 0, 5).filter((name) => !required.includes(name));
+  const passed = random() < 0.6 ? names : several(random, NAMES, 0, 2);
+  const extra = passed.filter((name) => !required.includes(name));
   const unset = random() < 0.25 ? extra[0] : undefined;
   const key = [...new Set(required), ...extra].map((name) => (name === unset ? `${name}: undefined` : name));
   const values = pick<readonly unknown[]>(random, [
