@@ -39,7 +39,7 @@ export class KeyLookup {
     if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
     const through = group.state.appliedIndex;
-    const found = await this.searchEach(hashesOf(key));
+    const found = await this.search(hashesOf(key));
     if (found === undefined || found.digest === digest || key.digest !== undefined)
       return { key, digest, through, found };
     const sent = await runSliced(slices, openingBody(body));
@@ -51,11 +51,9 @@ export class KeyLookup {
   async find(hash: Uint8Array, aliases: readonly Uint8Array[] = []): Promise<Omit<KeyUse, 'digest'> | undefined> {
     const { group } = this.options;
     await group.confirmReadIndex();
-    for (const each of hashesOf({ hash, aliases })) {
-      const use = group.state.machine.producers.batch(producerIdOf(each), 1) ?? (await this.search(each));
-      if (use !== undefined) return use;
-    }
-    return undefined;
+    const hashes = hashesOf({ hash, aliases });
+    const [own, ...others] = hashes.map((each) => group.state.machine.producers.batch(producerIdOf(each), 1));
+    return own ?? (await this.search(hashes)) ?? others.find((use) => use !== undefined);
   }
 
   /**
@@ -99,42 +97,47 @@ export class KeyLookup {
     return { ...key, hash: hashesOf(key).find((hash) => keys?.get(hash) !== undefined) ?? key.hash };
   }
 
-  private async searchEach(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
-    for (const hash of hashes) {
-      const use = await this.search(hash);
-      if (use !== undefined) return use;
-    }
-    return undefined;
-  }
-
-  private search(hash: Uint8Array): Promise<KeyUse | undefined> {
+  /** Returns the use of the first hash that has one. Even without an index, it reads each record at most once. */
+  private search(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
     const { group, index } = this.options;
     return retryIfOvertaken(group, async () => {
       const { keys } = group.state.machine;
-      const recent = keys?.get(hash);
-      const from = logIndex(firstOf(group).index + 1);
-      if (keys === undefined || recent !== undefined || from > keys.forgottenIndex) return recent;
-      const to = keys.forgottenIndex;
-      // The scan starts at the record that the index has found, or else after the last record that the index covers.
-      const start = await index.query(to, async (view) => {
-        const { tail } = view;
-        return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
-      });
-      return await this.scan(hash, logIndex(Math.max(from, start ?? 0)), to);
+      const uses = hashes.map((hash) => keys?.get(hash));
+      const from = firstOf(group).index + 1;
+      let to: number = keys?.forgottenIndex ?? 0;
+      for (const [position, hash] of hashes.entries()) {
+        if (uses[position] === undefined && from <= to) {
+          // The scan starts at the record that the index has found, or else after the last record that it covers.
+          const found = await index.query(to, async (view) => {
+            const { tail } = view;
+            return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
+          });
+          const start = Math.max(from, found ?? 0);
+          for await (const [matched, use] of this.scan(hashes, logIndex(start), logIndex(to))) {
+            uses[matched] ??= use;
+            if (matched === position) break;
+          }
+          to = Math.min(to, start - 1);
+        }
+        if (uses[position] !== undefined) return uses[position];
+      }
+      return undefined;
     });
   }
 
-  private async scan(hash: Uint8Array, from: LogIndex, to: LogIndex): Promise<KeyUse | undefined> {
+  /** Yields each use of these hashes, with the position of its hash. */
+  private async *scan(hashes: readonly Uint8Array[], from: LogIndex, to: LogIndex): AsyncGenerator<[number, KeyUse]> {
     const { group, slices } = this.options;
     for (let next = from; next <= to; ) {
       const maxBytes = next === from ? 1 : LIMITS.readChunkBytes;
       for (const { kind, payload, index, term } of await group.read(next, to, maxBytes)) {
-        const key = kind === 'events' && keysIn(payload).find((each) => Buffer.compare(each.hash, hash) === 0);
-        if (key) return { index, term, ...key };
+        for (const key of kind === 'events' ? keysIn(payload) : []) {
+          const position = hashes.findIndex((hash) => Buffer.compare(key.hash, hash) === 0);
+          if (position !== -1) yield [position, { index, term, ...key }];
+        }
         next = logIndex(index + 1);
       }
       if (slices.isDue) await slices.next();
     }
-    return undefined;
   }
 }

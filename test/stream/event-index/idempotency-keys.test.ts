@@ -40,6 +40,13 @@ test('an old idempotency key costs one log read and an unused one none, also aft
   assert.equal((await findAmong(301, 302, 155))?.firstCounter, 155, 'an alias is found');
   assert.equal((await findAmong(155, 300, 1))?.firstCounter, 155, "the caller's own hash takes precedence");
 
+  const unavailable = t.mock.method(stream.index, 'query', async () => undefined);
+  const [, readsOfScan] = await find(301);
+  storage.readRequests = 0;
+  assert.deepEqual([await findAmong(301, 302, 303), storage.readRequests], [undefined, readsOfScan]);
+  assert.equal((await findAmong(301, 155, 1))?.firstCounter, 155, 'one scan keeps the precedence');
+  unavailable.mock.restore();
+
   await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
   for (const { content } of files.files.values()) content.fill(1, 512);
   assert.equal((await find(155))[0], 155, 'the log answers if the index is corrupt');
