@@ -15,6 +15,8 @@ export const ERASURE_LIMITS = {
   erasureHideMs: 1000,
   /** A replica that does not report its progress within this time counts as unreachable. */
   purgeReportMs: 2000,
+  /** Deleted streams whose holders the cluster remembers. */
+  deletedStreams: 64,
   /** How often a client asks for the progress while it waits for a purge. */
   purgePollMs: 250,
   /** A purge that has been due for longer is reported as overdue. */

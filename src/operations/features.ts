@@ -1,4 +1,4 @@
-import { LIMITS, namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6 } from '../base/index.js';
+import { LIMITS, namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../base/index.js';
 import {
   type ConditionTerms,
   conditionNeedsVersion5,
@@ -217,6 +217,10 @@ export const FEATURES = {
     usedBy: ({ definitions, replays }: Partial<Record<'definitions' | 'replays', object | undefined>>) =>
       (definitions ?? replays) !== undefined,
   },
+
+  // Release 0.5.0
+  deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
+  webhookErrorErasure: { version: VERSION_7, name: 'erasing the errors of webhook attempts' },
 } as const satisfies Record<string, Feature>;
 
 /** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */

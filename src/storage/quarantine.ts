@@ -145,7 +145,8 @@ export class Quarantine implements ReplicaQuarantine {
   deleteAncestorCopies(ancestors: DeletedAncestors): Promise<AncestorCopies> {
     const { settings, groupsPath, stores } = this.options;
     return this.deleting(() => {
-      if ([...stores.keys()].some(ancestors.isDeleted))
+      // An erasure deletes only once, so it does not wait. Its progress does.
+      if (!ancestors.mayDelete && [...stores.keys()].some(ancestors.isDeleted))
         throw new FlotillaError('NOT_READY', 'the replica of a deleted stream is being removed');
       return deleteAncestorCopies(settings.disk, groupsPath, ancestors);
     });

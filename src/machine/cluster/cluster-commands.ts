@@ -39,6 +39,8 @@ export interface ClusterState extends Accounts {
   readonly streams: readonly CatalogueEntry[];
   /** The Raft group id of the next stream. Lower ids are never reused. */
   readonly nextGroup: GroupId;
+  /** @internal The members that ever had a replica of the last deleted streams. Requires cluster version 7. */
+  readonly deleted?: readonly { readonly incarnation: string; readonly holders: readonly ActorId[] }[];
   /** Unreachable members that limited the last rebalancing, which runs again when one of them returns. */
   readonly awaited?: readonly ActorId[];
 }

@@ -12,6 +12,7 @@ import {
   sameInstance,
   VERSION_4,
 } from '../../base/index.js';
+import { FEATURES, versionHas } from '../../operations/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { StreamRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
@@ -192,8 +193,14 @@ function created(state: ClusterState, requested: NewStream): ClusterState {
 
 /** Deletes by Raft group id, because the name may be reused before the record is applied. */
 function deleted(state: ClusterState, group: GroupId): ClusterState {
-  if (streamOf(state, group) === undefined) return state;
-  return { ...state, streams: state.streams.filter((entry) => entry.group !== group) };
+  const entry = streamOf(state, group);
+  if (entry === undefined) return state;
+  const streams = state.streams.filter((each) => each !== entry);
+  const { incarnation, placement } = entry;
+  if (placement === undefined || !versionHas(state.activeVersion, FEATURES.deletedHolders))
+    return { ...state, streams };
+  const last = { incarnation, holders: [...placement.replicas, ...(placement.former ?? [])] };
+  return { ...state, streams, deleted: [...(state.deleted ?? []), last].slice(-LIMITS.deletedStreams) };
 }
 
 /** Admission has already checked that the stream is being restored. */

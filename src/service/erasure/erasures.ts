@@ -67,13 +67,15 @@ interface Ancestors {
   readonly incarnations: readonly string[];
   /** The index of the stream's last erasure record, unless that was appended after its last restore. */
   readonly inheritedThrough: number | undefined;
+  /** Set by an erasure. A request for progress only reports their copies, which may hold unsalvaged events. */
+  readonly mayDelete?: boolean;
 }
 
 /** The nodes that may hold a stream's events. A former replica may or may not have been deleted yet. */
 interface Holders {
   readonly current: readonly ActorId[];
   readonly former: readonly ActorId[];
-  /** Set if the stream may have been restored from a deleted one, of which any member can have a quarantined copy. */
+  /** Set if the stream may have been restored from a deleted one, of which `members` can have a quarantined copy. */
   readonly ancestry?: { readonly ancestors: Ancestors; readonly members: readonly ActorId[] } | undefined;
   readonly incarnation: string;
   readonly erasureIndex: number;
@@ -94,7 +96,7 @@ interface ReplicaRequest extends NodeRequest {
 export interface QuarantinedCopies {
   /** Deletes those of a replica that has moved away, if they predate an erasure record. */
   deleteFormer(replica: { group: GroupId; incarnation: string; through: LogIndex }): Promise<void>;
-  /** Deletes those of a stream's deleted ancestors. Returns the paths of any that are left to an operator. */
+  /** Deletes those of a stream's deleted ancestors, if it may. Returns the paths of any that remain. */
   deleteAncestors(ancestors: Ancestors, isDeleted: (group: GroupId) => boolean): Promise<readonly string[]>;
 }
 
@@ -152,14 +154,11 @@ export class ErasureUseCases {
     const { holders, ...erased } = await this.eraseAtLeader(caller, forwarded);
     const response = { ...erased, ...(holders.backup && { backup: holders.backup }) };
     if (request.dryRun === true) return response;
-    // Copies serve no reads, so they need not delay the response. Each request for progress covers them again.
-    this.askAll(caller, stream, { ...holders, current: [] }, 0).catch(() => undefined);
-    await this.askAll(
-      caller,
-      request.stream,
-      { ...holders, former: [], ancestry: undefined },
-      response.erasure.lastIndex,
-    );
+    // Former replicas serve no reads, so they need not delay the response. Each request for progress asks them again.
+    this.askAll(caller, stream, { ...holders, current: [], ancestry: undefined }, 0).catch(() => undefined);
+    const { ancestry } = holders;
+    const deleting = ancestry && { ...ancestry, ancestors: { mayDelete: true, ...ancestry.ancestors } };
+    await this.askAll(caller, stream, { ...holders, former: [], ancestry: deleting }, response.erasure.lastIndex);
     return response;
   }
 
@@ -198,7 +197,10 @@ export class ErasureUseCases {
         if (!(error instanceof FlotillaError)) throw error;
         // The dispatcher routes to a node as it does to a leader, so NO_LEADER means that the link to it is down.
         const isDown = signal.aborted || error.code === 'NO_LEADER';
-        return [{ ...none, problem: isDown ? 'it is unreachable and will purge when it returns' : error.message }];
+        const outlook = [...current, ...former].includes(actor)
+          ? 'will purge when it returns'
+          : 'may have a quarantined copy from before the restore; start it, or remove it from the cluster';
+        return [{ ...none, problem: isDown ? `it is unreachable and ${outlook}` : error.message }];
       }
     };
     const queried = erasureIndex === 0 ? current : [...new Set([...current, ...former, ...members])];
@@ -255,7 +257,7 @@ function toProto({ isComplete, ...erasure }: Erasure): proto.Erasure {
 function holdersOf(stream: Stream, view: ClusterView): Holders {
   const { group, state } = stream;
   const { voters, outgoing, learners } = group.membership;
-  const { streams, members, nextGroup } = requireCluster(view).state;
+  const { streams, members, nextGroup, deleted = [] } = requireCluster(view).state;
   const placement = streams.find((each) => each.group === group.id)?.placement;
   // A node leaves the Raft configuration while its quarantined replica is replaced, but it still has those files.
   const assigned = placement?.replicas ?? members.map(({ actor }) => actor);
@@ -268,10 +270,14 @@ function holdersOf(stream: Stream, view: ClusterView): Holders {
   const ancestors = { incarnations, inheritedThrough: isInherited ? state.erasureIndex : undefined };
   const hasDeletedStreams = streams.length < nextGroup - 1;
   const mayHaveCopies = state.erasureIndex > 0 && incarnations.length > 0 && hasDeletedStreams;
+  const mayHaveHeld = (actor: ActorId): boolean =>
+    incarnations.some(
+      (ancestor) => deleted.find((each) => each.incarnation === ancestor)?.holders.includes(actor) ?? true,
+    );
   return {
     current,
     former,
-    ancestry: mayHaveCopies ? { ancestors, members: members.map(({ actor }) => actor) } : undefined,
+    ancestry: mayHaveCopies ? { ancestors, members: members.map(({ actor }) => actor).filter(mayHaveHeld) } : undefined,
     incarnation: group.incarnation,
     erasureIndex: state.erasureIndex,
     backup: backupPurgeOf(stream, view),

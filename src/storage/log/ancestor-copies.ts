@@ -10,10 +10,9 @@ import { salvageJournal } from './salvaged-journal.js';
 /** Identifies the deleted streams from which a stream was restored. */
 export interface DeletedAncestors {
   readonly incarnations: readonly string[];
-  /**
-   * The index of the stream's last erasure record, if it came with the restore. Copies are then only reported, because
-   * they may still be needed for a salvage, and nobody has requested an erasure since.
-   */
+  /** Without it, copies are only reported. */
+  readonly mayDelete?: boolean;
+  /** The index of the stream's last erasure record, if it came with the restore. A copy may have purged it. */
   readonly inheritedThrough?: number | undefined;
   /** The copies of a stream that still exists are left to its own erasures. */
   isDeleted(group: GroupId): boolean;
@@ -31,7 +30,7 @@ type Origin = 'ancestor' | 'unrelated' | 'unknown' | 'empty';
 export async function deleteAncestorCopies(
   disk: Disk,
   groupsPath: string,
-  { incarnations, inheritedThrough, isDeleted }: DeletedAncestors,
+  { incarnations, mayDelete = false, inheritedThrough = Number.POSITIVE_INFINITY, isDeleted }: DeletedAncestors,
 ): Promise<AncestorCopies> {
   const copies: { group: GroupId; path: string; origin: Origin }[] = [];
   for (const folder of await copyFolders(disk, groupsPath)) {
@@ -54,7 +53,7 @@ export async function deleteAncestorCopies(
     new Set(copies.filter(({ origin }) => origin === wanted).map(({ group }) => group));
   const [related, unrelated] = [groupsOf('ancestor'), groupsOf('unrelated')];
   const suspects = copies.filter(({ group }) => related.has(group) || !unrelated.has(group));
-  if (inheritedThrough !== undefined) {
+  if (!mayDelete) {
     const kept: string[] = [];
     for (const { path } of suspects)
       if (((await readPurgedFile(disk, path))?.through ?? 0) < inheritedThrough) kept.push(path);

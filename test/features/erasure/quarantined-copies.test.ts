@@ -4,7 +4,7 @@ import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { restoreInto, salvageStream } from '../../../src/offline/index.js';
+import { backUp, restoreInto, salvageStream } from '../../../src/offline/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -114,5 +114,51 @@ test(
     renameSync(join(home, 'unpurged'), join(home, 'damaged-2'));
     assert.match((await erasure.progress())[0]?.problem ?? '', /damaged-2/);
     for (const folder of ['damaged-1', 'damaged-2']) assert.ok(existsSync(join(home, folder, ORDERS)));
+  }),
+);
+
+test(
+  'checking the progress names a copy that the erasure did not reach, and only another erasure deletes it',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const [ann] = await fillAndStop(cluster);
+    const [home = ''] = homesOf(cluster);
+    copyReplicas(home, 'damaged-1');
+    const renamed = await bringBack(cluster, 'renamed', []);
+    const erasure = await renamed.erase(ann.selector);
+    await erasure.purged();
+    await cluster.client().deleteStream('orders');
+    await renamed.erase(ann.selector, { dryRun: true });
+    const { state, problem } = await until('the deleted replica is removed', async () =>
+      (await erasure.progress()).find((each) => each.state !== 'unreachable'),
+    );
+    const copy = join(home, 'damaged-1', ORDERS);
+    assert.deepEqual([state, problem.includes(copy), existsSync(copy)], ['hidden', true, true]);
+    await (await renamed.erase(ann.selector)).purged();
+    await assertGone(cluster.dataDir, ann.markers);
+  }),
+);
+
+test(
+  'a purge waits for a stopped member only if that held the deleted stream',
+  withEmbeddedCluster({ nodes: 3 }, async (cluster) => {
+    const client = cluster.client();
+    await versionIsActive(client);
+    await client.createStream('narrow', { replicas: 1 });
+    const holder = (await cluster.client({ stream: 'narrow' }).stream()).replicas[0]?.actorId ?? assert.fail();
+    await client.createStream('wide', { replicas: 3 });
+    const directoryOf = (stream: string): string => join(cluster.dataDir, '..', stream);
+    for (const stream of ['narrow', 'wide']) {
+      await cluster.client({ stream }).produce({ namespace: '/ann' });
+      await backUp({ client: cluster.client({ stream }), stream, directory: directoryOf(stream) });
+      await client.deleteStream(stream);
+    }
+    const stopped = cluster.nodes.find(({ actor }) => actor !== holder) ?? assert.fail();
+    await stopped.close();
+    const unreachableFor = async (stream: string): Promise<number[]> => {
+      await restoreInto({ client, backupDirectory: directoryOf(stream), stream, replicas: 1 });
+      const progress = await (await cluster.client({ stream }).erase({ glob: '/ann' })).progress();
+      return progress.filter(({ state }) => state === 'unreachable').map(({ actorId }) => actorId);
+    };
+    assert.deepEqual([await unreachableFor('narrow'), await unreachableFor('wide')], [[], [stopped.actor]]);
   }),
 );
