@@ -99,7 +99,7 @@ export interface StateMachine {
   /** Applies the next committed record. Throws UPGRADE_NEEDED if a newer version wrote it. */
   apply(record: CommittedRecord, sha256: Sha256): void;
   /** Removes the data that an erasure would remove, and returns whether there was any. */
-  purge?(sha256: Sha256, records?: CounterSet): boolean;
+  purge?(sha256: Sha256, records?: CounterSet, keepsErrors?: boolean): boolean;
   /** The last record that erased data, or 0. */
   readonly erasureIndex?: LogIndex;
   /** Serializes the state. Equal states produce identical bytes. */

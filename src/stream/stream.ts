@@ -182,7 +182,7 @@ export class Stream {
       },
     });
     this.retention = retention;
-    const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys };
+    const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys, activeVersion };
     this.eraser = new Eraser({ observer: streamObserver?.erasure, recurring: this.recurring, ...parts });
     this.tagger = new Tagger({ group, index, slices, eraser: this.eraser });
     const purger = new Purger(options, hidden, index);

@@ -31,6 +31,7 @@ import {
   type Webhook,
   type WebhookAttempt,
   type WebhookState,
+  withoutLastError,
   withoutResponse,
 } from './webhooks.js';
 
@@ -181,6 +182,8 @@ export type GroupChange =
       readonly known?: KnownDefinitions;
       /** @internal Ignored unless the consumer group still has this generation. */
       readonly ledger?: LedgerChange & { readonly generation: number };
+      /** @internal See {@link ERROR_ERASURE_MARK}. */
+      readonly erasesErrors?: true;
     }
   | {
       readonly action: 'reset';
@@ -190,6 +193,12 @@ export type GroupChange =
       readonly start?: number;
     }
   | { readonly action: 'delete'; readonly name: string };
+
+/**
+ * The erasures after this record also remove the errors of webhook attempts. Requires cluster version 7. It changes no
+ * consumer group, so the backup command of an earlier release skips it, whereas it would reject a new erasure field.
+ */
+export const ERROR_ERASURE_MARK: GroupChange = { action: 'set', name: '', erasesErrors: true };
 
 const ACTIONS: ReadonlySet<string> = new Set(['create', 'set', 'reset', 'delete']);
 
@@ -352,10 +361,10 @@ export class ConsumerGroups {
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
-  purge(sha256: Sha256): boolean {
+  purge(sha256: Sha256, keepsErrors = true): boolean {
     let isChanged = false;
     for (const [key, group] of this.groups) {
-      const purged = withoutEventContent(group, sha256);
+      const purged = withoutEventContent(group, sha256, keepsErrors);
       this.groups.set(key, purged);
       isChanged ||= purged !== group;
     }
@@ -426,10 +435,14 @@ function changed(
  * Removes the fields that can reveal event content. For example, a webhook's target may have quoted an event in its
  * response.
  */
-function withoutEventContent(group: ConsumerGroup, sha256: Sha256): ConsumerGroup {
-  const { attempts = [], deferred = [] } = group;
+function withoutEventContent(group: ConsumerGroup, sha256: Sha256, keepsErrors: boolean): ConsumerGroup {
+  const { webhook, attempts = [], deferred = [] } = group;
   const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred, sha256) } : group;
-  return attempts.some(({ answer }) => answer !== '') ? { ...hashed, attempts: attempts.map(withoutResponse) } : hashed;
+  if (webhook === undefined) return hashed;
+  const pausedFor = keepsErrors ? webhook.pausedFor : withoutLastError(webhook.pausedFor);
+  const purged = attempts.map((attempt) => withoutResponse(attempt, keepsErrors));
+  if (pausedFor === webhook.pausedFor && purged.every((attempt, at) => attempt === attempts[at])) return hashed;
+  return { ...hashed, webhook: { ...webhook, pausedFor }, attempts: purged };
 }
 
 function withPause({ isPaused: before, ...group }: ConsumerGroup, isPaused = before): ConsumerGroup {

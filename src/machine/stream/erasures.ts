@@ -86,6 +86,11 @@ export interface Erased {
   readonly counters: CounterSet;
   /** @internal The indexes of the `recurring` records that lose their events. Later checkpoints lose them too. */
   readonly recurring?: CounterSet | undefined;
+  /**
+   * @internal Webhook errors stay if `through` is below this index, as they do on the other replicas. A backup has no
+   * peers to agree with, and omits it.
+   */
+  readonly erasesErrorsFrom?: number | undefined;
 }
 
 /** Tracks the last erasure record in the leader's log, applied or not. */

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6 } from '../../base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
 import {
   hasOccurrences,
   hasTags,
@@ -50,6 +50,7 @@ export function versionRequiredByRecord(
 /** The lowest cluster version that can load the state in a checkpoint. */
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
+  if (Number.isFinite(machine.erasesErrorsFrom)) return VERSION_7;
   if (machine.ancestry.forks.length > 0) return VERSION_6;
   if (machine.links !== undefined || machine.imports.length > 0) return VERSION_6;
   if (machine.recurring !== undefined) return VERSION_6;
@@ -79,6 +80,7 @@ function versionRequiredByBatch(payload: Uint8Array): number {
 
 function versionRequiredByGroupChange(payload: Uint8Array): number {
   const change = decodeGroupChange(payload);
+  if ('erasesErrors' in change) return VERSION_7;
   if (change.action === 'set' && change.ledger?.rewindTo !== undefined) return VERSION_6;
   if ('settings' in change && limitsDeliveries(change.settings)) return VERSION_6;
   if (hasVersion5Fields(change)) return VERSION_5;

@@ -94,6 +94,7 @@ interface State {
   recurring: RecurringState | undefined;
   /** The index of the last `erasure` record. Undefined if the stream never had an erasure. */
   erasureIndex: LogIndex | undefined;
+  erasesErrorsFrom: LogIndex | undefined;
   ancestry: Ancestry;
 }
 
@@ -175,6 +176,7 @@ export class StreamMachine implements StateMachine {
         imports: undefined,
         recurring: undefined,
         erasureIndex: undefined,
+        erasesErrorsFrom: undefined,
         ancestry: Ancestry.NONE,
       },
       new ProducerTable(),
@@ -218,6 +220,7 @@ export class StreamMachine implements StateMachine {
         imports: state.imports,
         recurring: state.recurring,
         erasureIndex: state.erasureIndex,
+        erasesErrorsFrom: state.erasesErrorsFrom,
         ancestry: new Ancestry(state.forks ?? []),
       },
       ProducerTable.decode(producers.subarray(source.position)),
@@ -253,6 +256,7 @@ export class StreamMachine implements StateMachine {
       imports: this.state.imports,
       recurring: this.state.recurring,
       erasureIndex: this.state.erasureIndex,
+      erasesErrorsFrom: this.state.erasesErrorsFrom,
       forks: this.ancestry.forks.length === 0 ? undefined : this.ancestry.forks,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
@@ -346,6 +350,11 @@ export class StreamMachine implements StateMachine {
   /** Sorted by name. */
   get projections(): readonly Projection[] {
     return this.state.projections ?? [];
+  }
+
+  /** @internal The index of the `ERROR_ERASURE_MARK`, or infinity if there is none yet. */
+  get erasesErrorsFrom(): number {
+    return this.state.erasesErrorsFrom ?? Number.POSITIVE_INFINITY;
   }
 
   /** Undefined until a snapshot is saved or discarded under cluster version 5. */
@@ -443,7 +452,7 @@ export class StreamMachine implements StateMachine {
           for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), sha256);
         return;
       case 'group':
-        this.groups.change(decodeGroupChange(payload), firstCounter, sha256);
+        this.changeGroup(record, sha256);
         return;
       case 'channel':
         this.state.channels = changedChannels(this.state.channels, decodeChannelChange(payload), index);
@@ -496,6 +505,12 @@ export class StreamMachine implements StateMachine {
     if (validation !== undefined) this.state.recurring &&= recurringAfterValidation(this.state.recurring, index);
   }
 
+  private changeGroup({ payload, index, firstCounter }: CommittedRecord, sha256: Sha256): void {
+    const change = decodeGroupChange(payload);
+    if ('erasesErrors' in change) this.state.erasesErrorsFrom ??= index;
+    else this.groups.change(change, firstCounter, sha256);
+  }
+
   /** Applies a record that makes all earlier aggregate snapshots stale. */
   private revise(record: CommittedRecord, sha256: Sha256): void {
     if (record.kind === 'erasure') this.erase(record, sha256);
@@ -510,14 +525,14 @@ export class StreamMachine implements StateMachine {
     if (recurring !== undefined) this.state.recurring &&= recurringAfterErasure(this.state.recurring, recurring, index);
     if (length > 0) this.state.schedule &&= scheduleAfterErasure(this.state.schedule, length, index);
     this.state.erasureIndex = index;
-    this.purge(sha256);
+    this.purge(sha256, CounterSet.EMPTY, index < this.erasesErrorsFrom);
   }
 
   /** Removes everything that may quote an event. Also used on the checkpoints that precede an erasure. */
-  purge(sha256: Sha256, recurringRecords = CounterSet.EMPTY): boolean {
+  purge(sha256: Sha256, recurringRecords = CounterSet.EMPTY, keepsErrors = false): boolean {
     const { recurring } = this.state;
     this.state.recurring = recurring && withoutRecurringEvents(recurring, recurringRecords);
-    return this.groups.purge(sha256) || this.state.recurring !== recurring;
+    return this.groups.purge(sha256, keepsErrors) || this.state.recurring !== recurring;
   }
 
   /** @internal Removes the retention limits from the checkpoint of a backup. */

@@ -90,6 +90,22 @@ export function afterAttempts(
   };
 }
 
-export function withoutResponse(attempt: WebhookAttempt): WebhookAttempt {
-  return { ...attempt, answer: '' };
+const ERASED_ERROR = 'removed by an erasure';
+
+/** Returns the same object if there is nothing to remove. Errors from before 0.5.0 can quote a redirect's target. */
+export function withoutResponse(attempt: WebhookAttempt, keepsErrors: boolean): WebhookAttempt {
+  const error = keepsErrors ? attempt.error : attempt.error && ERASED_ERROR;
+  return attempt.answer === '' && attempt.error === error ? attempt : { ...attempt, error, answer: '' };
+}
+
+/** Removes the error of an attempt from the reason for a pause. A status code stays. */
+export function withoutLastError(pausedFor: string): string {
+  return pausedFor.replace(/(?<=; last error: )(?!status \d+$).*/s, ERASED_ERROR);
+}
+
+/** Returns the same object if there is nothing to remove. */
+export function purgedReport(report: AttemptReport, keepsErrors: boolean): AttemptReport {
+  const attempt = withoutResponse(report.attempt, keepsErrors);
+  const pausedFor = keepsErrors ? report.pausedFor : report.pausedFor && withoutLastError(report.pausedFor);
+  return attempt === report.attempt && pausedFor === report.pausedFor ? report : { attempt, pausedFor };
 }

@@ -81,6 +81,7 @@ export class GroupHistory {
   committed(record: LogRecord): void {
     if (record.kind === 'group') {
       const change = decodeGroupChange(record.payload);
+      if ('erasesErrors' in change) return;
       this.hasChanged ||= change.action === 'set';
       if (change.action === 'set') for (const each of this.started) this.carried.add(each);
       this.groups.change(change, record.firstCounter);

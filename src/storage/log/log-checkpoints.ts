@@ -41,6 +41,7 @@ export class LogCheckpoints {
   /** The index of the erasure record that is being purged, or that was purged last. */
   private erasureIndex = logIndex(0);
   private erasedRecords: CounterSet | undefined;
+  private keepsErrors = true;
   /** The highest index that was passed to {@link at}. The Raft group may already treat it as the start of the log. */
   private requested = 0;
 
@@ -71,7 +72,7 @@ export class LogCheckpoints {
     await removals.runRead(async () => {
       if (index <= segments.oldest.before.index) return;
       const machine = await this.stateAt(index);
-      if (index < this.erasureIndex) machine.purge?.(sha256Hex, this.erasedRecords);
+      if (index < this.erasureIndex) machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors);
       if (index > segments.oldest.before.index) this.inner = { state: machine.encode(), ...origin };
     });
   }
@@ -80,20 +81,21 @@ export class LogCheckpoints {
    * Removes erased data from a segment's checkpoint and from the checkpoints in memory, if they precede the erasure
    * record at `erasureIndex`.
    */
-  async purge(segment: Segment, erasureIndex: LogIndex, erasedRecords?: CounterSet): Promise<void> {
+  async purge(segment: Segment, erasureIndex: LogIndex, erasedRecords?: CounterSet, keepsErrors = true): Promise<void> {
     const { index } = segment.before;
     this.erasureIndex = erasureIndex;
     this.erasedRecords = erasedRecords;
+    this.keepsErrors = keepsErrors;
     if (this.inner !== undefined && this.inner.before.index < erasureIndex) {
       const machine = this.machine.decode(this.inner.state);
-      if (machine.purge?.(sha256Hex, this.erasedRecords) === true)
+      if (machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) === true)
         this.inner = { ...this.inner, state: machine.encode() };
     }
     if (index === 0 || index >= erasureIndex) return;
     if (index > this.through)
       throw new FlotillaError('NOT_READY', `the checkpoint of ${segment.directory} is not written yet`);
     const machine = await this.parts.removals.runRead(() => this.stateAt(index));
-    if (machine.purge?.(sha256Hex, this.erasedRecords) !== true) return;
+    if (machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) !== true) return;
     const state = machine.encode();
     if (this.first?.index === index) this.first = { index, state };
     await this.write(segment, state);

@@ -143,15 +143,17 @@ export class LogPurge implements StoredPurge {
   private async prepare(segment: Segment, erased: RecordPurge, pacing: PurgePacing): Promise<boolean> {
     const { before, tail } = segment;
     // The previous purge has already removed the aggregate snapshots and webhook responses that precede its erasure
-    // record.
-    const isNew = tail.index > this.through;
+    // record. It may have had to keep the webhook errors.
+    const { through, erasesErrorsFrom = 0 } = erased;
+    const keepsErrors = through < erasesErrorsFrom;
+    const isNew = tail.index > this.through || (this.through < erasesErrorsFrom && !keepsErrors);
     const hasLinks = erased.hasLinks?.(before.index, tail.index) === true;
     const hasEvents = erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1);
     const mayHoldErased = isNew || hasLinks || hasEvents || erased.recurring?.overlaps(before.index + 1, tail.index);
     // Every checkpoint after a schedule's record repeats its event.
     if (!mayHoldErased && !erased.recurring?.overlaps(1, before.index)) return false;
     this.requireSpace(0);
-    await this.log.checkpoints.purge(segment, erased.through, erased.recurring);
+    await this.log.checkpoints.purge(segment, through, erased.recurring, keepsErrors);
     if (!mayHoldErased) return false;
     return (isNew && this.mayHoldTruncated(segment)) || (await this.holdsErased(segment, erased, pacing));
   }

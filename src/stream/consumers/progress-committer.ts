@@ -10,8 +10,8 @@ import {
   mergeRanges,
   type NamespaceCursor,
   type Progress,
+  purgedReport,
   without,
-  withoutResponse,
 } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
@@ -302,7 +302,7 @@ export class ProgressCommitter {
 function reportOf({ report, settled, retried }: Changes): AttemptReport[] {
   if (report === undefined) return [];
   const isErased = retried?.isErased === true || settled.some((open) => open.isErased);
-  return [isErased ? { ...report, attempt: withoutResponse(report.attempt) } : report];
+  return [isErased ? purgedReport(report, true) : report];
 }
 
 function merged(passes: readonly Passed[]): Passed {

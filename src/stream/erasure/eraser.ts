@@ -1,14 +1,21 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
-import { erasureCommand, type RecurringSchedule, recurringErasure } from '../../machine/stream/index.js';
+import {
+  ERROR_ERASURE_MARK,
+  erasureCommand,
+  groupCommand,
+  type RecurringSchedule,
+  recurringErasure,
+} from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { type ErasureSelector, requireAtMost } from '../../wire/index.js';
 import type { Consumers } from '../consumers/consumers.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../event-lookup.js';
 import type { RecurringSchedules } from '../recurring/recurring-schedules.js';
 import type { Scheduler } from '../schedule/scheduler.js';
-import type { ErasureObserver, StreamGroup } from '../stream-group.js';
+import type { ErasureObserver, StreamGroup, StreamOptions } from '../stream-group.js';
 import { addKeysOf, type ErasedKeys } from './erased-keys.js';
 import type { Erasure } from './erasure.js';
 import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
@@ -39,6 +46,8 @@ export interface EraserOptions {
   readonly consumers: Pick<Consumers, 'flushed'>;
   /** @internal */
   readonly erasedKeys: ErasedKeys;
+  /** @internal */
+  readonly activeVersion: StreamOptions['activeVersion'];
   readonly observer: ErasureObserver | undefined;
 }
 
@@ -117,7 +126,11 @@ export class Eraser {
   }
 
   private async run(selection: ErasureSelection, writer: ErasureWriter): Promise<void> {
-    const { group, consumers } = this.options;
+    const { group, consumers, activeVersion } = this.options;
+    const { groups, erasesErrorsFrom } = group.state.machine;
+    // The log can hold the errors of a webhook that was deleted since.
+    if (!groups.isUntouched && !Number.isFinite(erasesErrorsFrom) && activeVersion.has(FEATURES.webhookErrorErasure))
+      await group.execute(groupCommand(group.self, ERROR_ERASURE_MARK));
     if (selection.hasLinks) {
       // Added tags vanish with their events, so repeating an interrupted erasure would no longer find the copies.
       for await (const copies of selection.copies([1, group.state.machine.lastCounter]))

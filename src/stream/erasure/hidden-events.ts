@@ -1,6 +1,6 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { CounterSet, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import { recurringRecordsOf } from '../../machine/stream/index.js';
+import { type Erased, recurringRecordsOf } from '../../machine/stream/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { StoredPurge } from '../ports.js';
@@ -67,8 +67,11 @@ export class HiddenEvents {
   /** Forgets the erasures up to a record, once no file or cache of this replica holds their events. */
   purged(through: LogIndex): void {
     this.loaded = this.loaded.filter((each) => each.through > through);
-    this.redaction =
-      this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded, this.slices);
+    this.redaction = this.loaded.length === 0 ? undefined : this.redactionOf(this.loaded);
+  }
+
+  private redactionOf(loaded: readonly Erased[]): Redaction {
+    return new PendingPurge(this.loadedThrough, loaded, this.group.state.machine.erasesErrorsFrom, this.slices);
   }
 
   private async load(): Promise<Redaction | undefined> {
@@ -91,7 +94,7 @@ export class HiddenEvents {
       const added = { through, timeMs, counters, recurring: CounterSet.union(records) };
       this.loaded.push(added);
       this.loadedThrough = through;
-      this.redaction = new PendingPurge(through, this.redaction ? [this.redaction, added] : [added], this.slices);
+      this.redaction = this.redactionOf(this.redaction ? [this.redaction, added] : [added]);
       this.onLoaded(erased);
     }
     return this.redaction;
@@ -103,13 +106,15 @@ class PendingPurge implements Redaction {
   readonly through: LogIndex;
   readonly counters: CounterSet;
   readonly recurring: CounterSet;
+  readonly erasesErrorsFrom: number;
   private readonly recent = new Map<LogIndex, LogRecord>();
   private recentBytes = 0;
   /** The records that are being encoded over several time slices. Concurrent reads share that work. */
   private readonly running = new Map<LogIndex, Promise<LogRecord>>();
   private readonly slices: TimeSlices;
 
-  constructor(through: LogIndex, loaded: readonly Pick<Loaded, 'counters' | 'recurring'>[], slices: TimeSlices) {
+  constructor(through: LogIndex, loaded: readonly Erased[], erasesErrorsFrom: number, slices: TimeSlices) {
+    this.erasesErrorsFrom = erasesErrorsFrom;
     this.slices = slices;
     this.through = through;
     this.counters = CounterSet.union(loaded.map(({ counters }) => counters));

@@ -24,8 +24,8 @@ import {
   hasNames,
   isPurgedSnapshot,
   purgedRecurringChange,
+  purgedReport,
   withoutLinksOf,
-  withoutResponse,
 } from '../../machine/stream/index.js';
 import {
   batchesOf,
@@ -80,12 +80,13 @@ export function purgeRecord(record: LogRecord, erased: Erased): LogRecord {
 }
 
 export function recordPurgeOf(erased: Erased): RecordPurge {
-  const { through, counters, recurring } = erased;
-  return { through, counters, recurring, purging: (record) => purgingRecord(record, erased) };
+  const { through, counters, recurring, erasesErrorsFrom } = erased;
+  return { through, counters, recurring, erasesErrorsFrom, purging: (record) => purgingRecord(record, erased) };
 }
 
 /** Like {@link purgeRecord}, but yields periodically. */
-export function* purgingRecord(record: LogRecord, { through, counters, recurring }: Erased): Work<LogRecord> {
+export function* purgingRecord(record: LogRecord, erased: Erased): Work<LogRecord> {
+  const { through, counters, recurring, erasesErrorsFrom = 0 } = erased;
   const { kind, index, payload } = record;
   if (index >= through) return record;
   if (kind === 'aggregate-snapshot' || kind === 'attributed-snapshot')
@@ -104,7 +105,8 @@ export function* purgingRecord(record: LogRecord, { through, counters, recurring
   let isChanged = false;
   for (const part of parts) {
     const { count, baseCounter, producer } = part.header;
-    const purged = count === 0 ? withoutEventContent(part) : yield* withBlanks(part, counters);
+    const purged =
+      count === 0 ? withoutEventContent(part, through < erasesErrorsFrom) : yield* withBlanks(part, counters);
     pieces.push(purged ?? part.bytes);
     if (purged === undefined) continue;
     isChanged = true;
@@ -163,15 +165,15 @@ function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array 
 /**
  * Removes webhook responses and namespaces from a consumer group's progress. Returns undefined if the batch has none.
  */
-function withoutEventContent({ header, body }: StoredBatch): Uint8Array | undefined {
+function withoutEventContent({ header, body }: StoredBatch, keepsErrors: boolean): Uint8Array | undefined {
   if (header.flags !== PROGRESS_FLAG) return undefined;
   const progress = decodeProgress(body);
   const { reports, deferred } = progress;
-  if (!hasNames(deferred) && reports?.some(({ attempt }) => attempt.answer !== '') !== true) return undefined;
+  if (!hasNames(deferred) && !reports?.some((report) => purgedReport(report, keepsErrors) !== report)) return undefined;
   const purged = {
     ...progress,
     ...(deferred && { deferred: hashedCursors(deferred, sha256Hex) }),
-    ...(reports && { reports: reports.map((report) => ({ ...report, attempt: withoutResponse(report.attempt) })) }),
+    ...(reports && { reports: reports.map((report) => purgedReport(report, keepsErrors)) }),
   };
   return encodePart(header, encodeProgress(purged), 0);
 }

@@ -20,6 +20,7 @@ import {
   decodeSettings,
   definitionsCommand,
   discardSnapshotsCommand,
+  ERROR_ERASURE_MARK,
   type ErasurePart,
   erasureCommand,
   groupCommand,
@@ -33,6 +34,8 @@ import {
   STREAM_KIND,
   StreamMachine,
   settingsCommand,
+  versionRequiredByRecord,
+  versionRequiredByState,
   withImportStep,
 } from '../../../src/machine/stream/index.js';
 import { encodeLinks } from '../../../src/stream/added-tags/links.js';
@@ -103,6 +106,13 @@ test('apply counts events and keeps the log time of the last record', () => {
   assert.deepEqual([machine.appliedIndex, machine.nextCounter, machine.timeMs], [3, 6, 1234]);
   assert.equal(machine.settings, undefined);
   assert.deepEqual(machine.begin, { firstCounter: 1, index: 0 });
+});
+
+test('the first mark for erasing webhook errors survives in a checkpoint and requires version 7', () => {
+  const mark: Step = { kind: 'group', eventCount: 0, payload: groupCommand(LEADER, ERROR_ERASURE_MARK).payload };
+  const decoded = StreamMachine.decode(machineAfter(events(1), mark, mark).encode());
+  assert.equal(decoded.erasesErrorsFrom, 2);
+  assert.deepEqual([versionRequiredByRecord(mark), versionRequiredByState(decoded)], [7, 7]);
 });
 
 test('applying a record out of order throws', () => {

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { importBuilt } from '../../../scripts/compat/cli-flags.js';
+import { VERSION_6, VERSION_7 } from '../../../src/base/index.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { open } from '../../../src/node/index.js';
+import * as offline from '../../../src/offline/index.js';
+import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.js';
+import { Receiver } from '../../support/clients/receiver.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { versionActive } from '../migrate/releases.js';
+import { releaseBuild } from './release-build.js';
+
+test(
+  'once all members are upgraded, an erasure removes the targets of redirects that 0.4.0 stored',
+  withCluster({ nodes: 2 }, async (cluster, context) => {
+    const { dataDir, nodes } = cluster;
+    const ann = new Person();
+    const location = `/people/${ann.fields.data}`;
+    const receiver = await Receiver.start(() => (response) => response.writeHead(303, { location }).end());
+    context.after(() => receiver.stop());
+    const build = await releaseBuild('d3fca2f');
+    const released = await importBuilt<{ open: typeof open }>(build, 'src/node/index.js');
+    const flags = { 'webhook-allow': '127.0.0.1', 'segment-bytes': '1MiB' };
+    const [first, second] = nodes.map(({ actor, port, peers }) => ({ dataDir, actorId: actor, port, peers, flags }));
+    await using old = await released.open(first);
+    await using upgraded = await open(second);
+    const { client } = upgraded;
+    const hook = client.webhook('hook');
+    const stateOn = async (actor: number) => {
+      await client.transferLeadership(actor);
+      return { pausedFor: (await hook.info()).pausedFor, attempts: await hook.attempts() };
+    };
+    await client.stream();
+    for (const node of nodes) await versionActive(node, VERSION_6);
+    await client.transferLeadership(first.actorId);
+    await hook.create({ url: receiver.url, maxDeliveries: 1, onUndeliverable: 'pause' });
+    await client.produce(ann.event());
+    await until('the webhook has paused', async () => (await hook.info()).paused);
+    await populate(client, [], 16);
+    await client.transferLeadership(second.actorId);
+    await (await client.erase(ann.selector)).purged();
+    assert.deepEqual(await stateOn(second.actorId), await stateOn(first.actorId));
+    await old.close();
+    for (const { actor } of nodes) await assertStored(join(dataDir, `node-${actor}`), [location]);
+
+    await using last = await open(first);
+    await last.client.stream();
+    for (const node of nodes) await versionActive(node, VERSION_7);
+    await (await client.erase(ann.selector)).purged();
+    const state = await stateOn(first.actorId);
+    assert.deepEqual(await stateOn(second.actorId), state);
+    assert.deepEqual([state.pausedFor !== '', state.attempts.map(({ status }) => status)], [true, [303]]);
+    assert.equal(mentions(JSON.stringify(state), ann), false);
+    await assertGone(dataDir, ann.markers);
+
+    const { backUp } = await importBuilt<typeof offline>(build, 'src/offline/index.js');
+    const clients = await importBuilt<{ FlotillaClient: typeof FlotillaClient }>(build, 'src/client/index.js');
+    await using oldClient = new clients.FlotillaClient({ hosts: last.address });
+    const directory = join(dataDir, '..', 'backup');
+    await backUp({ client: oldClient, stream: 'default', directory });
+    await offline.restoreInto({ client, backupDirectory: directory, stream: 'copy' });
+    assert.deepEqual(await cluster.client({ stream: 'copy' }).webhook('hook').attempts(), state.attempts);
+  }),
+);
