@@ -1,6 +1,7 @@
 /**
- * Runs the tests: `node test/run.mjs [--list] [all | fast | long | ci | unit | soak | PATH …]`. A path is a test file
- * or a directory; sets.mjs defines the sets. `--list` prints the files instead of running them.
+ * Runs the tests: `node test/run.mjs [--list | --record] [all | quick | standard | long | ci | unit | soak | PATH …]`.
+ * A path is a test file or a directory; sets.mjs and ci-set.mjs define the sets. `--list` prints the files instead of
+ * running them. `--record` stores their durations in durations.json.
  *
  * Prints one line per file, then the failures, then a summary. Exits with 1 if a test fails or times out, if a file
  * contains no test, or if there is nothing to run.
@@ -14,7 +15,9 @@ import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
 import { bundleCommand } from './bundle-command.mjs';
+import { ciSet } from './ci-set.mjs';
 import { compile, compiledPath } from './compile.mjs';
+import { recordDurations } from './durations.mjs';
 import { batchesOf, isLong, runsAlone, SETS } from './sets.mjs';
 
 const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
@@ -42,7 +45,8 @@ await main(process.argv.slice(2));
 
 async function main([first, ...rest]) {
   const isList = first === '--list';
-  const args = isList || first === undefined ? rest : [first, ...rest];
+  const isRecorded = first === '--record';
+  const args = isList || isRecorded || first === undefined ? rest : [first, ...rest];
   const files = chosen(args);
   if (isList) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
@@ -63,6 +67,7 @@ async function main([first, ...rest]) {
   const alone = files.filter(runsAlone).map((file) => [file]);
   await runAll(process.env['SOAK'] ? together.map((file) => [file]) : batchesOf(together), JOBS, onResult);
   await runAll(alone, 1, onResult);
+  if (isRecorded) recordDurations(results, testFiles('test'));
   summarize(results, files.length);
 }
 
@@ -122,12 +127,13 @@ function abbreviate(message) {
 /** Returns the selected test files, relative to the root, in a fixed order. */
 function chosen(args) {
   const all = testFiles('test');
+  if (args.join() === 'ci') return ciSet(all);
   if (isSelection(args)) return all.filter(SETS[args[0] ?? 'all']);
   const paths = args.map((path) => relative(ROOT, resolve(invokedFrom, path)).replaceAll(sep, '/'));
   const unknown = paths.find((path) => !all.some((file) => file === path || file.startsWith(`${path}/`)));
   if (unknown === undefined)
     return all.filter((file) => paths.some((path) => file === path || file.startsWith(`${path}/`)));
-  fail(`${unknown} matches no test file; pass a set (${Object.keys(SETS).join(', ')}) or paths below test/`);
+  fail(`${unknown} matches no test file; pass a set (${Object.keys(SETS).join(', ')}, ci) or paths below test/`);
   return [];
 }
 

@@ -1,4 +1,4 @@
-# Runs the main test suite on every supported system. .ci/run adds most long tests, which need Linux.
+# Runs the standard tests on every supported system. .ci/run adds long tests, which need Linux.
 name: test
 
 on:
@@ -29,7 +29,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - run: npm test
+      - run: npm run test:standard
 
   check:
     runs-on: ubuntu-latest

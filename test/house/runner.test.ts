@@ -48,6 +48,19 @@ test('a passing run exits with 0, and the unit set excludes slow directories', a
   }
 });
 
+test('the quick set follows the durations, which --record updates for the files that pass', async (context) => {
+  const house = plant(context, {
+    'test/base/bad.test.ts': FAILS,
+    'test/base/good.test.ts': PASSES,
+    'test/durations.json': JSON.stringify({ 'test/base/bad.test.ts': 9, 'test/base/deleted.test.ts': 1 }),
+  });
+  assert.equal((await run(house, '--list', 'quick')).output, 'test/base/good.test.ts\n');
+  await run(house, '--record', 'standard');
+  const recorded = JSON.parse(readFileSync(join(house, 'test/durations.json'), 'utf8'));
+  assert.deepEqual(Object.keys(recorded), ['test/base/bad.test.ts', 'test/base/good.test.ts']);
+  assert.equal(recorded['test/base/bad.test.ts'], 9);
+});
+
 test('fails on no test files, an unknown path or a file without tests', async (context) => {
   const house = plant(context, { 'test/base/fixture.ts': 'export const fixture = 1;\n' });
   assert.deepEqual(await run(house), { code: 1, output: 'test: no test file found\n' });
@@ -180,7 +193,9 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
     'test/batch-process.mjs',
     'test/batch-reporter.mjs',
     'test/bundle-command.mjs',
+    'test/ci-set.mjs',
     'test/compile.mjs',
+    'test/durations.mjs',
     'test/untracked-promises.cjs',
     'test/sets.mjs',
     'tsconfig.json',

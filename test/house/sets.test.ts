@@ -1,14 +1,16 @@
-/** Checks that `npm test` and `npm run test:long` together run every test file. */
+/** Checks which test files `npm test`, CI and a release run. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { RELEASE_ONLY } from '../sets.mjs';
+import { ALWAYS, ciSet, SHARE_SECONDS } from '../ci-set.mjs';
+import { batchesOf, SETS, secondsOf } from '../sets.mjs';
 import { houseFiles } from './tidy-rules.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
+const ALL = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));
 
 /** Returns the files that the runner selects for a set. */
 function listed(set: string): string[] {
@@ -16,35 +18,63 @@ function listed(set: string): string[] {
   return output.split('\n').filter((line) => line !== '');
 }
 
-test('every test file is in exactly one of the fast and long sets', () => {
-  const [fast, long] = [listed('fast'), listed('long')];
-  const all = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));
-  assert.deepEqual([...fast, ...long].sort(), all.sort());
-  assert.deepEqual(listed('all').sort(), all.sort());
-  assert.ok(long.length > 10 && fast.length > long.length);
-  const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  assert.equal(scripts.test, 'node scripts/setup.mjs && node test/run.mjs fast');
-  assert.equal(scripts['test:long'], 'node scripts/setup.mjs --declarations && node test/run.mjs long');
+const without = (files: string[], others: string[]) => files.filter((file) => !others.includes(file));
+const isRequired = (file: string) => SETS.standard(file) || ALWAYS.some((prefix) => file.startsWith(prefix));
+
+test('every test file is in exactly one of the standard and long sets', () => {
+  assert.deepEqual([...listed('standard'), ...listed('long')].sort(), ALL.toSorted());
+  assert.deepEqual(listed('all').sort(), ALL.toSorted());
 });
 
-test('CI omits only the files that are listed for a release', () => {
-  assert.deepEqual([...listed('ci'), ...RELEASE_ONLY].sort(), listed('long').sort());
-  const script = readFileSync(join(ROOT, '.ci/run'), 'utf8');
-  assert.match(script, /''\) long_set=ci ;;\n +--release\) long_set=long ;;/);
-  assert.match(script, /^npm test\n.*^node test\/run.mjs "\$long_set"\n$/ms);
-});
-
-test('the unit set is a subset of the fast set', () => {
-  const fast = new Set(listed('fast'));
+test('the quick and unit sets need no other programs than Node.js', () => {
+  assert.deepEqual([...listed('quick'), ...listed('unit')].filter(SETS.long), []);
   assert.deepEqual(
-    listed('unit').filter((file) => !fast.has(file)),
+    ALL.filter(SETS.standard).filter((file) => /^test\/cluster\/(console|deployment)\//.test(file)),
     [],
   );
 });
 
-test('npm test excludes the directories that need Chromium, Helm or Prometheus', () => {
+test('the quick set covers every layer, and a failover of real nodes', () => {
+  const quick = listed('quick');
+  const layers = readdirSync(join(ROOT, 'src')).map((name) => (name === 'cluster' ? 'group-zero' : name));
+  const covered = quick.map((file) => file.split('/')[1]);
+  assert.deepEqual(without([...layers, 'cli', 'web', 'features', 'contract'], covered), []);
+  assert.ok(quick.includes('test/smoke/failover.test.ts'));
+});
+
+test('CI always runs the standard tests, the drills, the fixtures and the rolling upgrade', () => {
+  for (const prefix of ALWAYS)
+    assert.ok(
+      ALL.some((file) => file.startsWith(prefix)),
+      `no test starts with ${prefix}`,
+    );
+  assert.deepEqual(without(ALL.filter(isRequired), listed('ci')), []);
+});
+
+test('successive CI runs cover every file, each within its budget', () => {
+  for (const changedPaths of [[], ['src/storage/log/scrubber.ts'], houseFiles(ROOT)]) {
+    const runs = Array.from({ length: 40 }, (_, turn) => ciSet(ALL, { changedPaths, turn }));
+    assert.deepEqual(without(ALL, [...new Set(runs.flat())]), []);
+    for (const run of runs) assert.ok(secondsOf(run.filter((file) => !isRequired(file))) <= 2 * SHARE_SECONDS);
+  }
+});
+
+test('CI runs a changed long test, and those of a changed folder', () => {
+  const changedPaths = ['src/objects/encryption.ts', 'test/package/python.test.ts'];
+  for (const turn of [0, 1, 2]) {
+    const expected = ['test/objects/servers.long.test.ts', 'test/package/python.test.ts'];
+    assert.deepEqual(without(expected, ciSet(ALL, { changedPaths, turn })), []);
+  }
+});
+
+test('a large folder is divided among processes, and the longest batch starts first', () => {
+  const features = ALL.filter((file) => file.startsWith('test/features/') && SETS.standard(file));
+  const batches = batchesOf(features);
+  assert.deepEqual(batches.flat().sort(), features.toSorted());
+  const seconds = batches.map(secondsOf);
   assert.deepEqual(
-    listed('fast').filter((file) => /^test\/cluster\/(console|deployment)\//.test(file)),
-    [],
+    seconds,
+    seconds.toSorted((a, b) => b - a),
   );
+  assert.ok(seconds[0] < secondsOf(features) / 3);
 });
