@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { oneLine } from '../../src/base/index.js';
-import type { ParkedEvent, UnparkOptions } from '../../src/client/index.js';
+import type { ParkedEvent, ParkedOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
@@ -111,7 +111,7 @@ Examples:${examples}`,
   });
 }
 
-async function selectionOf(settings: Settings, name: string): Promise<UnparkOptions> {
+async function selectionOf(settings: Settings, name: string): Promise<ParkedOptions> {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.

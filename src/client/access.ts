@@ -83,11 +83,11 @@ export interface ChangeOptions extends CallOptions {
 
 /** The credentials, scope and lifetime of a new token. */
 export interface TokenOptions extends CallOptions {
-  /** The user to log in. If omitted, the token derives from this client's API key or token. */
-  readonly user?: string;
+  /** The user to log in. Omit the key to derive the token from this client's credentials; `undefined` is refused. */
+  readonly user?: string | undefined;
   readonly password?: string | undefined;
   /** A subset of the owner's permissions. Omit the key for all of them; `undefined` is refused. */
-  readonly permissions?: readonly Grant[];
+  readonly permissions?: readonly Grant[] | undefined;
   /** Default: the node's `--max-token-age`, which defaults to one day. */
   readonly lifetimeMs?: number | undefined;
 }

@@ -23,24 +23,18 @@ import type { ClientContext } from './connection/retry-state.js';
 import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from './connection/signals.js';
 import { warnOfIncompleteTags } from './migration/incomplete-tags.js';
 import { optionsCheck } from './option-check.js';
-import { type FilterOptions, filterOf, type QueryItem } from './read/filter-options.js';
+import { type FilterOptions, filterOf } from './read/filter-options.js';
 import { warnOnce } from './warnings.js';
 
 const ERASURE = proto.ErasureServiceDefinition;
-
-type WithValues<Terms> = { readonly [Key in keyof Terms]: Exclude<Terms[Key], undefined> };
 
 /**
  * Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. A key
  * whose value is undefined or empty is refused, because ignoring it would erase more.
  */
-export interface ErasureSelector extends WithValues<Omit<FilterOptions, 'anyOf' | 'ignoreCase'>> {
+export interface ErasureSelector extends FilterOptions {
   /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
-  readonly ids?: readonly string[];
-  /** A query: only events that match at least one of up to 64 items. */
-  readonly anyOf?: readonly WithValues<QueryItem>[];
-  /** Compare namespaces and patterns without regard to case. */
-  readonly ignoreCase?: boolean | undefined;
+  readonly ids?: readonly string[] | undefined;
 }
 
 export interface EraseOptions extends CallOptions {

@@ -210,7 +210,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * Redelivers parked events with a fresh attempt count and returns their number. After an `uncertain` error, another
    * call replays only events that are parked then. With a `limit`, it can replay that many more.
    */
-  async replayParked(selection: ParkedOptions & Pick<UnparkOptions, 'dryRun'> = {}): Promise<number> {
+  async replayParked(selection: UnparkOptions = {}): Promise<number> {
     return await unpark(this.context, this.name, 'replayParked', selection);
   }
 

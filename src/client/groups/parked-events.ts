@@ -25,7 +25,7 @@ export interface ParkedOptions {
 
 export interface UnparkOptions extends ParkedOptions {
   /** One or more globs. Omit the key to select all parked events; a drop refuses `undefined`. */
-  readonly glob?: string | readonly string[];
+  readonly glob?: string | readonly string[] | undefined;
   /** Only count the matching events. */
   readonly dryRun?: boolean | undefined;
 }
@@ -72,7 +72,7 @@ export async function unpark(
   context: ClientContext,
   group: string,
   method: 'replayParked' | 'dropParked',
-  options: ParkedOptions & Pick<UnparkOptions, 'dryRun'>,
+  options: UnparkOptions,
 ): Promise<number> {
   checkUnparkOptions(options, 'options', context.stream);
   for (const key of ['glob', ...Object.keys(options).filter((each) => UNSUPPORTED_TERM.test(each))]) {

@@ -341,7 +341,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    * await shop.erase({ tags: { customer } }, { reason: 'request 481' });
    */
   async erase<const Glob extends string = string>(
-    selector: TypedFilter<ErasureSelector, Schemas, IsStrict, Glob, never>,
+    selector: TypedFilter<ErasureSelector, Schemas, IsStrict, Glob>,
     options: EraseOptions = {},
   ): Promise<Erasure> {
     const { context, catalog } = this;

@@ -9,22 +9,17 @@ import type { TypedQuery } from './typed-query.js';
 
 /**
  * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events
- * are selected. Tags may be given by name. `Unset` is `never` if the call refuses undefined terms.
+ * are selected. Tags may be given by name.
  */
-export type TypedFilter<
+export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends boolean, Glob extends string> = Omit<
   Options,
-  Schemas extends EventSchemas,
-  IsStrict extends boolean,
-  Glob extends string,
-  Unset = undefined,
-> = Omit<Options, 'glob' | 'tags' | 'anyOf'> & {
-  readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | Unset;
+  'glob' | 'tags' | 'anyOf'
+> & {
+  readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | undefined;
 } & ('tags' extends keyof Options
-    ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | Unset }
+    ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | undefined }
     : unknown) &
-  ('anyOf' extends keyof Options
-    ? { readonly anyOf?: NonNullable<TypedQuery<TagNameOf<Schemas, IsStrict>>['anyOf']> | Unset }
-    : unknown);
+  ('anyOf' extends keyof Options ? Pick<TypedQuery<TagNameOf<Schemas, IsStrict>>, 'anyOf'> : unknown);
 
 export interface Selection<Options> {
   readonly options: Options;
