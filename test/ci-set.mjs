@@ -10,7 +10,8 @@ export const ALWAYS = [
   'test/cluster/erasure/',
   'test/cluster/membership/',
   // The data and the programs of earlier releases.
-  'test/migrate/fixtures',
+  'test/migrate/fixtures.',
+  'test/migrate/backups.',
   'test/cluster/compat/rolling-upgrade.',
   'test/cluster/compat/node-surface.',
   'test/compat/',
