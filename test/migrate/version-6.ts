@@ -1,7 +1,7 @@
 /** Checks the `version6` section of a fixture's expected data, which describes the features of 0.4.0. */
 import assert from 'node:assert/strict';
-import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
 import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.js';
+import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
 import { until } from '../support/until.js';
 import { asJson, assertContains, assertDelivers, assertNoOtherKeys, digest } from './expected.js';
 import { toArray } from './fixtures.js';
@@ -78,10 +78,10 @@ export async function assertVersion6(client: FlotillaClient, expected: ExpectedV
   }
   if (waiting !== undefined) {
     const { group, ids, nextTryAt } = waiting;
-    const [job] = await client.group(group).jobs();
+    const job = await until('the job is loaded', async () => (await client.group(group).jobs())[0]);
     assertContains(job, { id: ids[0], reason: 'postponed' });
     // A leader converts the stored time to its monotonic clock and back, so the milliseconds vary.
-    assert.ok(Math.abs(Number(job?.nextTryAt) - Date.parse(nextTryAt)) < 1000, `next try at ${job?.nextTryAt}`);
+    assert.ok(Math.abs(Number(job.nextTryAt) - Date.parse(nextTryAt)) < 1000, `next try at ${job.nextTryAt}`);
     assert.equal(await client.group(group).retryNow(), 1);
     await assertDelivers(client, group, ids);
   }
