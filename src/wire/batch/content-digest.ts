@@ -20,14 +20,14 @@ export function digesting(body: BodyReader): Work<number> {
 }
 
 /**
- * The digest of the same request in 0.3.0, which gave a draft's string no content type, ignored occurrence times, and
- * kept the blanks around a CloudEvent's tags. Only `stored`, the batch that first used the key, still has those blanks.
+ * The digest of the same request in 0.3.0, which gave a draft's string no content type, and kept the blanks around a
+ * CloudEvent's tags. Only `stored`, the batch that first used the key, still has those blanks. 0.3.0 also ignored
+ * occurrence times, but ignoring them here would acknowledge a time that is not stored.
  */
 export function digestingEarlierForm(body: BodyReader, stored: BodyReader | undefined): Work<number> {
   return digestingForm(body, {
     contentTypeOf: (position) =>
       body.contentTypeOf(position) === STRING_TYPE ? undefined : body.contentTypeOf(position),
-    occurredAtOf: () => undefined,
     tagsOf: (position) => {
       const tags = body.tagsOf(position);
       if (stored?.count !== body.count || !body.metadataOf(position)?.has('ce-id')) return tags;
@@ -38,10 +38,7 @@ export function digestingEarlierForm(body: BodyReader, stored: BodyReader | unde
   });
 }
 
-function* digestingForm(
-  body: BodyReader,
-  form: Pick<BodyReader, 'contentTypeOf' | 'tagsOf' | 'occurredAtOf'>,
-): Work<number> {
+function* digestingForm(body: BodyReader, form: Pick<BodyReader, 'contentTypeOf' | 'tagsOf'>): Work<number> {
   let digest = 0;
   for (let position = 0; position < body.count; position++) {
     const data = body.dataOf(position);
@@ -62,7 +59,7 @@ function* digestingForm(
       delayMs,
       data.byteLength,
     ];
-    const occurredAt = form.occurredAtOf(position);
+    const occurredAt = body.occurredAtOf(position);
     if (occurredAt !== undefined) fields.push(occurredAt);
     digest = crc32(JSON.stringify(fields), digest);
     // Skip empty data: zlib resets the checksum if it is given an empty buffer with no backing memory.

@@ -39,7 +39,6 @@ const cloudEvent = newEventFromCloudEvent(JSON.stringify(attributes), 'event') a
 const text = { namespace: '/a', data: 'text' };
 const UPGRADES: Record<string, { stored: EventInput; retry: EventInput }> = {
   'a draft of a string': { stored: text, retry: defineEvents({ '/a': z.string() }).event('/a', {}, 'text') },
-  'an occurrence time': { stored: text, retry: { ...text, occurredAt: 1000 } },
   'blanks between the tags of a CloudEvent': { stored: { ...cloudEvent, tags: ['z', ' b ', 'c'] }, retry: cloudEvent },
 };
 
@@ -51,7 +50,7 @@ for (const [name, { stored, retry }] of Object.entries(UPGRADES))
       const { id } = await client.append([text, stored], options);
       const receipt = await client.append([text, retry], options);
       assert.deepEqual([receipt.id, receipt.isDuplicate], [id, true]);
-      for (const change of [{ data: 'other' }, { tags: ['z', 'b'] }, { contentType: 'text/plain' }])
+      for (const change of [{ data: 'other' }, { tags: ['z', 'b'] }, { contentType: 'text/plain' }, { occurredAt: 1 }])
         await assert.rejects(client.append([text, { ...retry, ...change }], options), REUSED);
       await client.append([retry], { idempotencyKey: 'reversed' });
       await assert.rejects(client.append([stored], { idempotencyKey: 'reversed' }), REUSED);
