@@ -1,4 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../base/index.js';
+import { checkWebhookGlobs } from '../event/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
 import { callWithRetry } from './connection/call-with-retry.js';
@@ -18,6 +19,7 @@ import { durationOf, wholeNumberOf } from './groups/numbers.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
+import { wasReturned } from './returned-lists.js';
 
 const WEBHOOK = proto.WebhookServiceDefinition;
 const IDS = proto.WebhookIds;
@@ -247,6 +249,9 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
 
 function settingsOf(options: WebhookChanges): proto.WebhookSettings {
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
+  const { glob, type, types = type, subtree } = options;
+  if (Array.isArray(glob) && !wasReturned(glob))
+    checkWebhookGlobs({ ...options, globs: glob, types, subtrees: subtree }, 'glob');
   const group = groupSettingsOf(options);
   return {
     // The protocol uses 0 for an omitted setting, so an explicit 0 is sent as -1.

@@ -46,6 +46,12 @@ export function requiredTextsFrom(value: unknown, field: string): string[] {
   return texts;
 }
 
+/** Refuses an empty list of globs that would send every namespace to a receiver, which cannot be undone. */
+export function checkWebhookGlobs(terms: Parameters<typeof emptyTermWarning>[0], field: string): void {
+  if (terms.globs !== undefined && (terms.subtrees ?? terms.templates) === undefined && emptyTermWarning(terms))
+    requiredTextsFrom(terms.globs, field);
+}
+
 /**
  * The warning about an empty list of globs or types in a filter or condition, which `fields` names. Such a list cannot
  * be refused, because programs of 0.3.0 use it for "all". A filter that has every key causes no warning, because the

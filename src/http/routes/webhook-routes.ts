@@ -1,4 +1,5 @@
 import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import { checkWebhookGlobs } from '../../event/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service, WebhookInfo } from '../../service/index.js';
@@ -17,7 +18,7 @@ const COUNT = { type: 'integer', minimum: 1 } as const;
 
 const SETTINGS = {
   url: { type: 'string', description: 'target URL (http or https)', examples: ['https://shop.example/hook'] },
-  filter: FILTER,
+  filter: { ...FILTER, checkTogether: (terms: object, field: string) => checkWebhookGlobs(terms, `${field}.globs`) },
   order: { type: 'string', enum: GROUP_ORDERS },
   orderBy: ORDER_BY,
   format: { type: 'string', enum: WEBHOOK_FORMATS },

@@ -62,7 +62,6 @@ test(
         const responses = [
           await post('channels', { name, filter }),
           await post('groups', { name, settings: { filter } }),
-          await post('webhooks', { name: `${name}-hook`, fromNow: true, settings: { url, filter } }),
           await post('projections/p/rebuild', { filter }),
         ];
         for (const { ok, warning, detail } of responses) {
@@ -83,6 +82,22 @@ test(
         socket.send(JSON.stringify({ op: 'subscribe', id: key, [key]: [] }));
         assert.equal(JSON.parse(String((await once(socket, 'message'))[0])).op, 'subscribed');
       }
+    });
+
+    await context.test('of globs is refused by a webhook, which would send every namespace', async () => {
+      const create = (filter: object) => post('webhooks', { name: 'hook', fromNow: true, settings: { url, filter } });
+      const hook = client.webhook('hook');
+      assert.match((await create({ globs: [] })).detail, EMPTY.message);
+      await assert.rejects(hook.create({ url, glob: [] }), EMPTY);
+      assert.match((await create({ globs: ['/a'], types: [] })).warning, /an empty list/);
+      await assert.rejects(hook.set({ glob: [] }), EMPTY);
+      await hook.set({ glob: [], subtree: '/a' });
+      await hook.set({ glob: (await hook.info()).glob });
+    });
+
+    await context.test('is refused by erasures', async () => {
+      for (const store of [client, typed])
+        for (const key of ['glob', 'type']) await assert.rejects(store.erase({ tags: ['t'], [key]: [] }), EMPTY);
     });
 
     await context.test('is refused by calls that change parked events or jobs', async () => {
