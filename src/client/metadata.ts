@@ -58,7 +58,7 @@ const MAP_MEMBERS = ([...READERS, 'set', 'delete', 'clear'] as const).map((name)
  * The metadata of a draft: a plain object, which survives any series of copies. It has the members of a Map as hidden
  * properties, because 0.3.0 returned a Map. A key with the name of a member takes its place.
  */
-export function recordOf(metadata: Metadata): MetadataRecord {
+export function recordOf(metadata: Iterable<readonly [string, string]>): MetadataRecord {
   return withMapMembers(Object.fromEntries(metadata));
 }
 

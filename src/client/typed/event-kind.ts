@@ -4,7 +4,7 @@ import { COMPATIBLE_KEY, excerpt, type NewEvent, textsFrom, VERSION_KEY, withDat
 import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { withDefaultOccurrence } from '../default-occurrence.js';
-import { isMetadata, type Metadata, mapOf, recordOf } from '../metadata.js';
+import { isMetadata, type Metadata, mapOf } from '../metadata.js';
 import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
@@ -14,7 +14,7 @@ import { mayReturnName } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
-import { DRAFTS, READ_EVENTS } from './originals.js';
+import { DRAFTS, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
 import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
 import { staleTagsOf } from './stale-tags.js';
 import {
@@ -159,15 +159,12 @@ export class EventKind {
     );
   }
 
-  /** Adds the type, the tags and the version, so that the event is complete even if an untyped client appends it. */
+  /** Adds the type, tags and version to `input` itself, so that it is complete even if an untyped client appends it. */
   describe(input: EventInput, field: string): EventInput {
-    const stamped = this.versions.stamp(input.metadata);
-    // Keys of other types are left for the append to reject.
-    const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
-    const metadata = isConvertible ? recordOf(stamped) : stamped;
+    const metadata = this.versions.stampDraft(input.metadata);
     const derivedTags = this.tags && this.derive(input, this.stored(input, field).output, field).tags;
     const passedTags = derivedTags ? [...(input.tags ?? [])] : [];
-    const draft = this.described(input, metadata, derivedTags && [...passedTags, ...derivedTags]);
+    const draft = this.complete(input, input, metadata, derivedTags && [...passedTags, ...derivedTags]);
     this.remember(draft, passedTags, derivedTags ?? []);
     if (typeof input.data === 'string' && input.contentType === undefined)
       Object.assign(draft, { contentType: STRING_TYPE });
@@ -175,7 +172,7 @@ export class EventKind {
     return Object.assign(draft, { template: this.template.text, dataVersion: this.versions.current });
   }
 
-  /** Like {@link describe}, and encodes the data after validating it in the form in which readers will see it. */
+  /** Like {@link describe} on a copy. Encodes the data after validating it in the form in which readers will see it. */
   encode(input: Input, field: string): EventInput {
     const { data, output, metadata } = this.versioned(input, field);
     let tags: string[] | undefined;
@@ -184,10 +181,8 @@ export class EventKind {
       const stale = staleTagsOf(input, this, derived);
       tags = [...(input.tags ?? []).filter((tag) => !stale.includes(tag)), ...derived.tags];
     }
-    return Object.assign(this.described(input, metadata ?? this.versions.stamp(input.metadata), tags), {
-      data,
-      contentType: data && storedTypeOf(input),
-    });
+    const event = this.complete(Object.assign({}, input), input, metadata ?? this.versions.stamp(input.metadata), tags);
+    return Object.assign(event, { data, contentType: data && storedTypeOf(input) });
   }
 
   requireMetadata({ metadata }: EventInput, defaults: Metadata | undefined, field: string): void {
@@ -395,12 +390,21 @@ export class EventKind {
     if (this.tags === undefined) return;
     DRAFTS.add(draft.tags, original);
     if (version > 1) DRAFTS.add(draft.metadata, original);
+    else RECENT_DRAFTS.add(original);
   }
 
-  private described(input: EventInput, metadata: EventInput['metadata'], allTags: string[] | undefined): EventInput {
+  /** Modifies `event`, which is `input` or a copy of its own properties. */
+  private complete(
+    event: { -readonly [Key in keyof EventInput]: EventInput[Key] },
+    input: EventInput,
+    metadata: EventInput['metadata'],
+    allTags: string[] | undefined,
+  ): EventInput {
     const type = input.type ?? this.type;
     const tags = allTags ? [...new Set(allTags)] : input.tags;
-    const event = Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
+    if (type) event.type = type;
+    if (metadata !== undefined) event.metadata = metadata;
+    if (tags) event.tags = tags;
     for (const key of ORIGIN_KEYS) if (key in event) Reflect.set(event, key, undefined);
     return event;
   }

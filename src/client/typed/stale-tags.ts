@@ -4,7 +4,7 @@ import type { EventInput } from '../produce/event-input.js';
 import type { Origin } from '../produce/typed-copy.js';
 import { warnWithCode } from '../warnings.js';
 import { nameOf } from './derived-tags.js';
-import { DRAFTS, type OriginalDraft, READ_EVENTS } from './originals.js';
+import { DRAFTS, type OriginalDraft, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
 import { type TagValues, tagsOf } from './tag-values.js';
 
 type Input = EventInput & Origin & { readonly params?: unknown };
@@ -79,9 +79,10 @@ function ofUnknownOriginal(input: Input, kind: Kind, derived: Derived, extra: re
   const hasDefaultType = input.type === kind.type;
   const replaced = replacedAmong(extra, input.tags ?? [], derived.tags);
   if (input.template === undefined && !(input.timestamp === null && hasDefaultType)) {
-    // The clone of a draft of version 1 equals a literal, whose tags must be stored.
-    if (hasDefaultType || input.timestamp !== undefined) warnOfGuess(kind, 'with', replaced);
-    return [];
+    const stale = ofRecentDraft(input, kind, replaced);
+    if (stale.length > 0) warnOfGuess(kind, 'without', stale);
+    else if (hasDefaultType || input.timestamp !== undefined) warnOfGuess(kind, 'with', replaced);
+    return stale;
   }
   const mayBeRemoved = (tag: string): boolean => {
     const name = nameOf(tag) ?? '';
@@ -90,6 +91,14 @@ function ofUnknownOriginal(input: Input, kind: Kind, derived: Derived, extra: re
   warnOfGuess(kind, 'with', extra.filter(mayBeRemoved));
   warnOfGuess(kind, 'without', replaced);
   return replaced;
+}
+
+/** A literal's tags must be stored, so a clone counts only if its original is known and has the same order of keys. */
+function ofRecentDraft(input: Input, kind: Kind, replaced: readonly string[]): string[] {
+  const draft = RECENT_DRAFTS.at(input.namespace);
+  if (draft?.kind !== kind || draft.type !== input.type) return [];
+  if (!Object.keys(input).join().includes('namespace,data,type')) return [];
+  return replaced.filter((tag) => draft.derivedTags.includes(tag) && !draft.passedTags.includes(tag));
 }
 
 /** The tags that share their name with a derived tag that `all` lacks. */

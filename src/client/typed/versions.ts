@@ -1,6 +1,6 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
 import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
-import { isMetadata, type Metadata, mapOf, withJsonForm } from '../metadata.js';
+import { isMetadata, type Metadata, mapOf, recordOf, withJsonForm } from '../metadata.js';
 import type { EventInput } from '../produce/event-input.js';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
@@ -60,6 +60,15 @@ export class Versions {
     const given = mapOf(metadata);
     const isCurrent = this.current === 1 && !given.has(VERSION_KEY) && !given.has(COMPATIBLE_KEY);
     return isCurrent ? metadata : this.withCurrent(given);
+  }
+
+  /** Like {@link stamp}, in the form of a draft's metadata. */
+  stampDraft(metadata: EventInput['metadata']): EventInput['metadata'] {
+    if (metadata === undefined) return this.current === 1 ? undefined : recordOf(this.entries);
+    const stamped = this.stamp(metadata);
+    // Keys of other types are left for the append to reject.
+    const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
+    return isConvertible ? recordOf(stamped) : stamped;
   }
 
   /** The metadata that belongs to the result of {@link upgrade}, so that a copy of both is not upcast again. */

@@ -92,6 +92,28 @@ test('warns if it drops a tag of an input that shares only its tags and type wit
   assert.deepEqual([stored?.tags, codes], [[ANN], ['FLOTILLA_COPIED_TAGS']]);
 });
 
+test('a changed draft loses its earlier tags if it was cloned or its list was extended', (context) => {
+  const codes = captureCodes(context);
+  const { draft, literal, tagsOf } = define({ data: transfer, tags });
+  const original = draft({ from: 'ann' }, { tags: [BOB] });
+  const [data, extended] = [{ from: 'eve' }, [...(original.tags ?? []), 'vip']];
+  assert.deepEqual(tagsOf({ ...structuredClone(original), data }), [BOB, EVE]);
+  assert.deepEqual(tagsOf({ ...original, data, tags: extended }), [BOB, EVE, 'vip']);
+  assert.deepEqual(codes, ['FLOTILLA_COPIED_TAGS']);
+  assert.deepEqual(tagsOf({ ...literal, data, tags: [ANN, BOB] }), [ANN, BOB, EVE]);
+  assert.deepEqual(tagsOf({ ...original, data, tags: [ANN, BOB, EVE] }), [ANN, BOB, EVE]);
+});
+
+test('a draft can have frozen data, and share its data with another draft', (context) => {
+  const codes = captureCodes(context);
+  const { draft, tagsOf } = define({ data: transfer, tags });
+  for (const data of [{ from: 'ann' }, Object.freeze({ from: 'ann' })]) {
+    for (const each of [draft(data), draft(data)]) assert.deepEqual(tagsOf({ ...each, tags: [BOB] }), [ANN, BOB]);
+    assert.deepEqual(Reflect.ownKeys(data), ['from']);
+  }
+  assert.deepEqual(codes, []);
+});
+
 test("a draft keeps its version if it is given another event's metadata", (context) => {
   const codes = captureCodes(context);
   const { draft, events } = define({ data: transfer.optional() });

@@ -56,12 +56,9 @@ test('warns of conditions and erasures that no defined event can match', async (
 test('derives tags from the stored data only, and keeps those that the caller passed', (context) => {
   const warnings = captureWarnings(context);
   const draft = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['vip'] });
-  for (const copy of [draft, JSON.parse(JSON.stringify(draft))])
+  for (const copy of [draft, structuredClone(draft), JSON.parse(JSON.stringify(draft))])
     assert.deepEqual(users.encode([{ ...copy, data: { email: 'bob' } }])[0]?.tags, ['vip', 'email:bob']);
-  // This clone equals a literal whose caller passes the tag.
-  const clone = { ...structuredClone(draft), data: { email: 'bob' } };
-  assert.deepEqual(users.encode([clone])[0]?.tags, ['vip', 'email:ann', 'email:bob']);
-  assert.match(warnings.join(), /stored without a "email" tag.*stored with a "email" tag/);
+  assert.match(warnings.join(), /stored without a "email" tag/);
   const aliased = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['email:alias'] });
   assert.deepEqual(users.encode([aliased])[0]?.tags, ['email:alias', 'email:ann']);
 });
