@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { start, versionActive } from '../migrate/releases.js';
@@ -69,7 +70,7 @@ test(
     }
     await old.kill('SIGTERM');
     await start(cluster, 'current', [old]);
-    for (const node of cluster.nodes) await versionActive(node, 6);
+    for (const node of cluster.nodes) await versionActive(node, SUPPORTED_VERSIONS.highest);
     for (const { address } of cluster.nodes)
       for (const call of Object.values(callsOf(cluster.client({ hosts: address, followLeader: false }), address)))
         await call();
