@@ -3226,6 +3226,7 @@ types:
         '"TOO_MANY_EVENTS"',
         '"UNKNOWN_DEFINITION"'
       ]
+    receipt?: { count: number, firstId: string, id: string, lastId: string }
     retryAfterMs: [ number, undefined ]
     retryable: boolean
     uncertain: boolean
