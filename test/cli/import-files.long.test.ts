@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { idAt } from '../support/ids.js';
 import { textsOf } from '../support/in-memory.js';
 import { startCli } from '../support/processes/cli.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
@@ -35,7 +36,8 @@ test(
     const same = await cli([...command, '--verify'], csv);
     assert.deepEqual([same.code, same.stdout], [0, 'Verified: 2 events match\n']);
     const changed = await cli([...command, '--verify'], csv.replace('9900', '9901'));
-    assert.deepEqual([changed.code, changed.stdout], [1, /^line 3 and event.*\n.*\n/m.exec(GUIDE)?.[0]]);
+    const shown = /^line 3 and event.*\n.*\n/m.exec(GUIDE)?.[0].replace(/\d{25}/, await idAt(cluster.client(), 2));
+    assert.deepEqual([changed.code, changed.stdout], [1, shown]);
   }),
 );
 

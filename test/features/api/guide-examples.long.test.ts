@@ -11,7 +11,7 @@ const orders = (count: number) =>
 
 test(
   'the reading examples filter, page and use a channel',
-  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1, pristine: 'the guide gets an event by a literal id' }, async (cluster) => {
     const client = cluster.client();
     const run = (words: string) => linesOf('guides/reading.md', words, { client });
     await client.append(orders(52));
@@ -39,7 +39,7 @@ test(
     assert.deepEqual(await run(), ['/second']);
     await client.createStream('other');
     await using other = client.forStream('other');
-    await other.append(orders(3));
+    for (const order of orders(3)) await other.produce(order);
     await assert.rejects(run(other), /the position is from another stream/);
     assert.equal(saved.length, 2);
   }),

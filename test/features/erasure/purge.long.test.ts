@@ -226,7 +226,7 @@ test(
     await client.erase(ann.selector);
     const erasures = await toArray(client.exportErasures());
     const restore = { client, backupDirectory: directory, stream: 'copy' };
-    const foreign = erasures.map((each) => ({ ...each, incarnation: '0'.repeat(32) }));
+    const foreign = erasures.map((each) => ({ ...each, incarnation: '0'.repeat(32), ancestors: [] }));
     await assert.rejects(restoreInto({ ...restore, erasures: foreign }), { code: 'INVALID_ARGUMENT' });
     await restoreInto({ ...restore, erasures });
     assert.deepEqual(await contents(cluster.client({ stream: 'copy' })), await contents(client));

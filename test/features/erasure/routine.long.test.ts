@@ -124,7 +124,7 @@ test(
     const names = ['a', 'b', 'c', 'd'];
     const node = cluster.node(1);
     await versionIsActive(admin);
-    await admin.drainMember(4);
+    await admin.drainMember(cluster.node(4).actor);
     for (const stream of names) {
       await admin.createStream(stream, { replicas: 3 });
       await cluster.client({ stream }).produce(ann.event());
@@ -136,7 +136,7 @@ test(
     for (const group of groups) rmSync(join(home, 'groups', String(group), 'marker'));
     await cluster.start();
     await until('the replicas vote', () => !readdirSync(join(home, 'groups')).join().includes('quarantined'));
-    await admin.endDrain(4);
+    await admin.endDrain(cluster.node(4).actor);
     await admin.balanceStreams();
     await until('a replica has left', () => groups.some((group) => !node.storedGroups().includes(group)));
     assert.ok(existsSync(join(home, 'damaged-4')));

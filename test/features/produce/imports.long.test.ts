@@ -15,7 +15,7 @@ import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { releasedClient } from '../../cluster/compat/release-build.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { versionActive } from '../../cluster/migrate/releases.js';
-import { idAt } from '../../support/ids.js';
+import { FIRST_ACTOR, idAt } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -116,7 +116,7 @@ test(
     for (; transfers < 6; transfers++) {
       const { length } = ids;
       await until('the import advances', () => ids.length > length + 1);
-      const target = ((cluster.leader() ?? 1) % 3) + 1;
+      const target = FIRST_ACTOR + (((cluster.leader() ?? FIRST_ACTOR) - FIRST_ACTOR + 1) % 3);
       await until('the leader has changed', () =>
         client.transferLeadership(target).then(
           () => true,
