@@ -101,7 +101,7 @@ export function isOfHistory(stored: StoredCheckpoint, status: Status): boolean {
   return ancestor !== undefined && isShared(ancestor, stored.generation, stored.position);
 }
 
-/** Prefers Flotilla's copy of the same position, because the stored actor of a removed event is arbitrary. */
+/** Prefers Flotilla's copy of the same position, because the actor stored for a removed event is arbitrary. */
 export function positionOf({ position }: StoredCheckpoint, status: Status): string {
   return counterOf(position) === counterOf(status.checkpoint) ? status.checkpoint : position;
 }
