@@ -140,7 +140,7 @@ test(
 
 test(
   'a purge waits for a stopped member only if that held the deleted stream',
-  withEmbeddedCluster({ nodes: 3 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 3, pristine: 'any member may have held an unknown ancestor' }, async (cluster) => {
     const client = cluster.client();
     await versionIsActive(client);
     await client.createStream('narrow', { replicas: 1 });
