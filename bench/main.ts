@@ -14,6 +14,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['import', () => import('./import.js')],
   ['migrate', () => import('./migrate.js')],
   ['scaling', () => import('./scaling.js')],
+  ['aged', () => import('./aged/compare.js')],
   ['streams', () => import('./streams.js')],
   ['schedules', () => import('./schedules.js')],
   ['failover', () => import('./failover.js')],

@@ -1,6 +1,6 @@
 /** Runs a cluster of a built checkout in a temporary directory, and connects that checkout's client to it. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,6 +20,8 @@ export interface ClusterOptions {
   readonly port: number;
   readonly nodes?: number;
   readonly serverArguments?: readonly string[];
+  /** A data directory whose copy the nodes start with. */
+  readonly copyOf?: string;
   readonly env?: NodeJS.ProcessEnv;
   /** The text of a cluster key, and its CA certificate. */
   readonly key?: { readonly text: string; readonly ca: string };
@@ -42,6 +44,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   await Promise.all(ports.flatMap((port) => [port, port + HTTP_OFFSET]).map(requireFree));
   const hosts = ports.map((port) => `127.0.0.1:${port}`);
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-'));
+  if (options.copyOf !== undefined) cpSync(options.copyOf, directory, { recursive: true, preserveTimestamps: true });
   const shared = [join(checkout, 'cli/flotilla.cjs'), '-d', directory, ...serverArguments];
   if (key !== undefined) {
     const keyFile = join(directory, 'bench.key');
@@ -81,7 +84,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
 }
 
 /** Without this check, the benchmark could write to another cluster that is listening on the port. */
-async function requireFree(port: number): Promise<void> {
+export async function requireFree(port: number): Promise<void> {
   const server = createServer();
   try {
     await once(server.listen(port, '127.0.0.1'), 'listening');

@@ -31,6 +31,10 @@ export class NodeProcess {
     return Number(this.child.pid);
   }
 
+  get isRunning(): boolean {
+    return this.child.exitCode === null && this.child.signalCode === null;
+  }
+
   signal(signal: NodeJS.Signals): void {
     this.child.kill(signal);
   }
@@ -40,15 +44,14 @@ export class NodeProcess {
   }
 
   /** Starts a stopped node, and waits until it is ready. */
-  restart(): Promise<void> {
+  restart(signal?: AbortSignal): Promise<void> {
     this.child = this.spawn();
-    return this.ready();
+    return this.ready(signal);
   }
 
-  async ready(): Promise<void> {
+  async ready(signal = AbortSignal.timeout(READY_TIMEOUT_MS)): Promise<void> {
     const { httpPort: port, ca, logFile } = this.options;
-    const signal = AbortSignal.timeout(READY_TIMEOUT_MS);
-    while (!signal.aborted && this.child.exitCode === null && this.child.signalCode === null) {
+    while (!signal.aborted && this.isRunning) {
       const request = (ca === undefined ? http : https).get({ host: '127.0.0.1', port, path: '/readyz', ca, signal });
       const [response] = await once(request, 'response').catch(() => []);
       if (response?.resume().statusCode === 200) return;
@@ -57,8 +60,14 @@ export class NodeProcess {
     throw new Error(`a node did not become ready; its log ends with:\n${readFileSync(logFile, 'utf8').slice(-2000)}`);
   }
 
-  async metrics(): Promise<string> {
-    return (await fetch(`http://127.0.0.1:${this.options.httpPort}/metrics`)).text();
+  async get(path: string): Promise<string> {
+    const response = await fetch(`http://127.0.0.1:${this.options.httpPort}${path}`);
+    if (!response.ok) throw new Error(`GET ${path} returned ${response.status}: ${await response.text()}`);
+    return await response.text();
+  }
+
+  metrics(): Promise<string> {
+    return this.get('/metrics');
   }
 
   cpuTimeUs(): number {
@@ -76,6 +85,11 @@ export class NodeProcess {
   /** The bytes that the process has sent to a block device, in whole pages. Always 0 on tmpfs. */
   writtenBytes(): number {
     return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.child.pid}/io`, 'utf8'))?.[1]);
+  }
+
+  /** The bytes that read calls have returned, also from the page cache and sockets. Mapped files do not count. */
+  readBytes(): number {
+    return Number(/^rchar: (\d+)/m.exec(readFileSync(`/proc/${this.child.pid}/io`, 'utf8'))?.[1]);
   }
 
   openFiles(): number {

@@ -179,6 +179,21 @@ const CHECKS: Record<string, () => Promise<void>> = {
     for (const name of Object.keys(stored)) assert.match(read(folder, `scaling-${name}.svg`), /Peak memory of a node/);
   },
 
+  async aged() {
+    const options = `--seconds 0.1 --cache ${folder}/aged`;
+    const rows = await rowsOf(`aged --commands 300 ${options}`);
+    assert.deepEqual(column(rows, 'events'), [6, 5, 10, 50, 10, 294, 6]);
+    assert.deepEqual(column(rows, 'failed'), [0, 0]);
+    assertFigures(rows, { wallMs: 21, peakMiB: 21, bytesPerCommand: 1, scrubbedMiB: 1, firstSuccessMs: 2 });
+    const compared = await rowsOf(`aged --commands 300,600 --steps restart ${options}`);
+    const [small, large] = column(compared, 'cpuMs');
+    const [growth] = column(compared, 'growth') as Row[];
+    assert.ok(Math.abs(Number(large) / Number(small) / Number(growth?.['cpuMs']) - 1) < 0.02);
+    const late = await start(`aged --commands 300 --steps idle,idle --limit 0.1 ${options}`).result(TIMEOUT_MS);
+    assert.deepEqual(column(rowsIn(late.stdout), 'error'), Array(2).fill('not finished after 0.1 s'));
+    assert.deepEqual([late.code, leftovers()], [1, []]);
+  },
+
   async streams() {
     const rows = await rowsOf('streams --streams 3 --seconds 0.1 --pause 0.1');
     assert.deepEqual(column(rows, 'created'), [3]);

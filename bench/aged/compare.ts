@@ -1,0 +1,109 @@
+/**
+ * Measures the same work on aged stores of several sizes. Prints one JSON line for each cost and size. From the second
+ * size on, `growth` holds the ratios to the first.
+ */
+import { once } from 'node:events';
+import { defaultSegmentBytes, messageOf, present } from '../../src/base/index.js';
+import { requireFree, startCluster } from '../harness/cluster.js';
+import { print } from '../harness/figures.js';
+import type { NodeProcess } from '../harness/node-process.js';
+import { checkout, choices, count, counts, defineBenchmark, path, type Settings, seconds } from '../harness/options.js';
+import { Shop } from './shop.js';
+import { type Figures, indexed, MIB, STEPS, type Trial } from './steps.js';
+import { cachedAgedStore } from './store.js';
+
+type Step = keyof typeof STEPS;
+
+const OPTIONS = {
+  commands: counts('commands in each store', [200_000, 2_000_000]),
+  steps: choices('what to measure', Object.keys(STEPS) as Step[]),
+  limit: seconds('the time limit of one step on one store, in seconds', 600),
+  seconds: seconds('the duration of idling, and of the commands after a restore', 30),
+  segmentBytes: count('the size of a segment', defaultSegmentBytes()),
+  writtenBy: checkout('the checkout that creates the stores, if not the measured one'),
+  cache: path('the directory of generated stores, if not flotilla-aged in the temporary directory'),
+};
+const COMPARED = ['wallMs', 'cpuMs', 'readMiB', 'writtenMiB'];
+
+interface Store {
+  readonly commands: number;
+  readonly dataDir: string;
+}
+
+export const benchmark = defineBenchmark('Costs that grow with the history of a store', OPTIONS, run);
+
+async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
+  const { segmentBytes, writtenBy = settings.checkout, cache } = settings;
+  await requireFree(settings.port);
+  const stores: Store[] = [];
+  for (const commands of settings.commands) {
+    const beginMs = performance.now();
+    const dataDir = await cachedAgedStore({ commands, segmentBytes, writtenBy }, cache);
+    print({ commands, dataDir, preparedMs: performance.now() - beginMs });
+    stores.push({ commands, dataDir });
+  }
+  const ofFirst = new Map<string, Figures>();
+  for (const step of settings.steps)
+    for (const store of stores)
+      await runStep(step, store, settings, (cost, figures) => {
+        const first = ofFirst.get(cost);
+        if (store === stores[0]) ofFirst.set(cost, figures);
+        const ratios = first && COMPARED.map((name) => [name, Number(figures[name]) / Number(first[name])]);
+        print({ step, cost, commands: store.commands, ...figures, growth: ratios && Object.fromEntries(ratios) });
+      });
+}
+
+/** A step that fails or times out is reported, and does not prevent the next one. */
+async function runStep(
+  step: Step,
+  { commands, dataDir }: Store,
+  settings: Settings<typeof OPTIONS>,
+  report: (cost: string, figures: Figures) => void,
+): Promise<void> {
+  const serverArguments = ['--segment-bytes', String(settings.segmentBytes)];
+  await using cluster = await startCluster({ ...settings, nodes: 1, copyOf: dataDir, serverArguments });
+  const node = present(cluster.nodes[0], 'the cluster has a node');
+  const ended = new AbortController();
+  const { signal } = ended;
+  const timer = setTimeout(
+    () => ended.abort(new Error(`not finished after ${settings.limit} s`)),
+    1000 * settings.limit,
+  );
+  let cost = 'preparation';
+  const measure: Trial['measure'] = async (name, work) => {
+    cost = name;
+    const before = usageOf(node);
+    const figures = await work();
+    signal.throwIfAborted();
+    const used = Object.entries(usageOf(node)).map(([key, value]) => [key, value - (before[key] ?? 0)]);
+    report(name, { ...figures, ...Object.fromEntries(used), peakMiB: node.peakMiB() });
+  };
+  const trial = { ...settings, shop: new Shop(commands), cluster, node, client: cluster.connect(), signal, measure };
+  try {
+    await Promise.race([once(signal, 'abort'), indexed(trial).then(() => STEPS[step](trial))]);
+    signal.throwIfAborted();
+  } catch (error) {
+    print({
+      step,
+      cost,
+      commands,
+      error: messageOf(signal.reason ?? error),
+      peakMiB: node.isRunning ? node.peakMiB() : undefined,
+    });
+    process.exitCode = 1;
+  } finally {
+    clearTimeout(timer);
+    ended.abort();
+  }
+}
+
+function usageOf(node: NodeProcess): Figures {
+  const wallMs = performance.now();
+  if (!node.isRunning) return { wallMs };
+  return {
+    wallMs,
+    cpuMs: node.cpuTimeUs() / 1000,
+    readMiB: node.readBytes() / MIB,
+    writtenMiB: node.writtenBytes() / MIB,
+  };
+}
