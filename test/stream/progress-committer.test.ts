@@ -78,5 +78,5 @@ test('stops tracking events that are acknowledged with a batch, even if no posit
     keeper.read(settled, at, 0);
     await keeper.commitWithBatch({ settled, failed: [], acknowledged: 1, parked: 0 }, batch);
   }
-  assert.deepEqual(keeper['open'], []);
+  assert.equal(keeper['open'], undefined);
 });

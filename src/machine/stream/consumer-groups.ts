@@ -13,6 +13,17 @@ import type { Ancestry } from './ancestry.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
 import {
+  ALL_COUNTERS,
+  type CounterTree,
+  entriesOf,
+  type RangeTree,
+  rangeAt,
+  treeOf,
+  withEntry,
+  withoutEntries,
+  withRange,
+} from './counter-tree.js';
+import {
   compacted,
   type FilterLedger,
   type KnownDefinitions,
@@ -93,6 +104,12 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly redelivered: number;
   /** The number of events that retention removed before they were settled. */
   readonly skipped: number;
+}
+
+/** A consumer group with its long lists as trees, so that a progress update need not copy them. */
+interface StoredGroup extends Omit<ConsumerGroup, 'settled' | 'failed'> {
+  readonly settled: RangeTree;
+  readonly failed: CounterTree<FailedEvent>;
 }
 
 /** A consumer group whose events the stream's leader sends to a URL. */
@@ -227,14 +244,25 @@ export function groupKey(name: string): string {
 
 /** The replicated state of all consumer groups of a stream. */
 export class ConsumerGroups {
-  private readonly groups: Map<string, ConsumerGroup>;
+  private readonly groups: Map<string, StoredGroup>;
+  private readonly views = new WeakMap<StoredGroup, ConsumerGroup>();
+  /**
+   * By key, the counter up to which failed events may be obsolete because of other records than progress. The next
+   * progress update removes them. Without an entry, it checks all failed events.
+   */
+  private readonly uncheckedThrough = new Map<string, number>();
   /** The keys of the consumer groups that are webhooks. */
   private readonly webhookKeys: Set<string>;
   /** The latest generation assigned. It is shared, so a recreated consumer group never repeats a generation. */
   private generation: number;
 
   constructor(groups: readonly ConsumerGroup[] = [], generation = 0) {
-    this.groups = new Map(groups.map((group) => [groupKey(group.name), group]));
+    this.groups = new Map(
+      groups.map((group) => [
+        groupKey(group.name),
+        { ...group, settled: treeOf(group.settled), failed: treeOf(group.failed) },
+      ]),
+    );
     this.webhookKeys = new Set(groups.filter(({ webhook }) => webhook).map(({ name }) => groupKey(name)));
     this.generation = generation;
   }
@@ -244,7 +272,8 @@ export class ConsumerGroups {
   }
 
   get(name: string): ConsumerGroup | undefined {
-    return this.groups.get(groupKey(name));
+    const group = this.groups.get(groupKey(name));
+    return group && this.viewOf(group);
   }
 
   get size(): number {
@@ -253,14 +282,16 @@ export class ConsumerGroups {
 
   /** Returns all consumer groups, sorted by name. */
   all(): ConsumerGroup[] {
-    return [...this.groups.entries()].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, group]) => group);
+    return [...this.groups.entries()]
+      .sort(([left], [right]) => (left < right ? -1 : 1))
+      .map(([, group]) => this.viewOf(group));
   }
 
   /** Called often, so it avoids scanning all consumer groups. */
   webhooks(): WebhookGroup[] {
     const found: WebhookGroup[] = [];
     for (const key of this.webhookKeys) {
-      const group = this.groups.get(key);
+      const group = this.get(key);
       if (group !== undefined && isWebhook(group)) found.push(group);
     }
     return found;
@@ -280,6 +311,7 @@ export class ConsumerGroups {
   change(change: GroupChange, nextCounter: Counter, sha256?: Sha256): void {
     const key = groupKey(change.name);
     const group = this.groups.get(key);
+    this.uncheckedThrough.delete(key);
     if (change.action === 'create') {
       if (group !== undefined || this.groups.size >= LIMITS.consumerGroups) return;
       const { name, settings, position, webhook, limitedTo, grows, start, known } = change;
@@ -323,41 +355,30 @@ export class ConsumerGroups {
 
   /** Applies a progress update. Progress from another generation is ignored. */
   progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress, sha256: Sha256): void {
-    const group = this.get(name);
+    const key = groupKey(name);
+    const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
-    const [whole, ...settled] = mergeRanges([
-      [0, Math.max(group.position, position)],
-      ...group.settled,
-      ...progress.settled,
-    ]);
-    const reached = whole?.[1] ?? 0;
-    const parked = parkedAfter(group, progress);
-    const failed = new Map([...group.failed, ...progress.failed].map((event) => [event[0], event]));
+    const ranges = progress.settled.reduce(withRange, group.settled);
+    const passed = Math.max(group.position, position);
+    const reached = rangeAt(ranges, passed + 1)?.[1] ?? passed;
     const moved =
       progress.deferred === undefined
         ? group
         : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
-    const cursors = new Set(failed.size === 0 ? [] : moved.deferred?.map(([, next]) => next));
     const { detached } = progress;
-    if (detached !== undefined)
-      for (const counter of failed.keys()) if (isIn(detached, counter)) failed.delete(counter);
     const next = {
       ...(detached === undefined ? moved : withLedger(moved, withSettled(group.ledger, detached))),
       position: reached,
-      settled,
-      failed: [...failed.values()]
-        .filter(
-          ([counter]) =>
-            (counter > reached && !isIn(settled, counter)) || isIn(parked.replays, counter) || cursors.has(counter),
-        )
-        .sort(([left], [right]) => left - right),
+      settled: withoutEntries(ranges, [0, reached]),
       acknowledged: group.acknowledged + progress.acknowledged,
-      ...parked,
+      ...parkedAfter(group, progress),
       redelivered: group.redelivered + progress.failed.length - (progress.postponed ?? 0),
       skipped: group.skipped + progress.skipped,
       ...afterAttempts(group, reports),
     };
-    this.groups.set(groupKey(name), withCompactLedger(next));
+    next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
+    this.uncheckedThrough.set(key, 0);
+    this.groups.set(key, withCompactLedger(next));
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
@@ -378,6 +399,8 @@ export class ConsumerGroups {
       const group = withLedger(stored, stored.ledger && retainedFrom(stored.ledger, firstCounter));
       this.groups.set(key, group);
       if (group.unparked.length === 0 && group.replays.length === 0) continue;
+      const unchecked = this.uncheckedThrough.get(key);
+      if (unchecked !== undefined) this.uncheckedThrough.set(key, Math.max(unchecked, firstCounter - 1));
       const replays = without(group.replays, before);
       const replaying = replays.length === 0 ? 0 : group.replaying;
       this.groups.set(key, { ...group, unparked: without(group.unparked, before), replays, replaying });
@@ -385,11 +408,81 @@ export class ConsumerGroups {
   }
 
   private newGenerationAt(position: number): NewGeneration {
-    return { generation: ++this.generation, position, settled: [], failed: [], replays: [], replaying: 0 };
+    return {
+      generation: ++this.generation,
+      position,
+      settled: undefined,
+      failed: undefined,
+      replays: [],
+      replaying: 0,
+    };
+  }
+
+  private viewOf(group: StoredGroup): ConsumerGroup {
+    let view = this.views.get(group);
+    if (view === undefined) {
+      view = withLazyLists(group);
+      this.views.set(group, view);
+    }
+    return view;
   }
 }
 
-function afterLedgerChange(group: ConsumerGroup, change: LedgerChange, sha256: Sha256): ConsumerGroup {
+/** Builds each list when it is first read. Code that runs for every job must not read them or spread the result. */
+function withLazyLists(group: StoredGroup): ConsumerGroup {
+  let settled: readonly CounterRange[] | undefined;
+  let failed: readonly FailedEvent[] | undefined;
+  return {
+    ...group,
+    get settled(): readonly CounterRange[] {
+      settled ??= entriesOf(group.settled);
+      return settled;
+    },
+    get failed(): readonly FailedEvent[] {
+      failed ??= entriesOf(group.failed);
+      return failed;
+    },
+  };
+}
+
+/**
+ * A failed event is kept while it is unsettled, being replayed, or at the cursor of a deferred key. This checks only
+ * the events for which one of those may have changed.
+ */
+function failedAfter(
+  before: StoredGroup,
+  { position, settled, replays, deferred }: StoredGroup,
+  progress: Pick<GroupProgress, 'settled' | 'failed' | 'replayed' | 'detached'>,
+  uncheckedThrough = ALL_COUNTERS[1],
+): CounterTree<FailedEvent> {
+  let { failed } = before;
+  for (const event of progress.failed) failed = withEntry(failed, event);
+  for (const range of progress.detached ?? []) failed = withoutEntries(failed, range);
+  if (failed === undefined) return undefined;
+  let cursors: ReadonlySet<number> | undefined;
+  const isCursor = (counter: number): boolean => {
+    cursors ??= new Set(deferred?.map(([, next]) => next));
+    return cursors.has(counter);
+  };
+  const affected: CounterRange[] = [
+    [0, uncheckedThrough],
+    [before.position + 1, position],
+    ...progress.settled,
+    ...(progress.replayed ?? []),
+  ];
+  for (const [counter] of progress.failed) affected.push([counter, counter]);
+  if (deferred !== before.deferred)
+    for (const [, next] of before.deferred ?? []) if (!isCursor(next)) affected.push([next, next]);
+  for (const range of affected)
+    for (const [counter] of entriesOf<FailedEvent>(failed, range)) {
+      const isSettled = counter <= position || rangeAt(settled, counter) !== undefined;
+      if (isSettled && !isIn(replays, counter) && !isCursor(counter))
+        failed = withoutEntries(failed, [counter, counter]);
+    }
+  return failed;
+}
+
+function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha256): StoredGroup {
   const { keep, missed, rewindTo } = change;
   if (missed === 'drop') return withLedger(group, withMissedDropped(group.ledger));
   const { position, settled, deferred, settings } = group;
@@ -397,7 +490,7 @@ function afterLedgerChange(group: ConsumerGroup, change: LedgerChange, sha256: S
   const kept: LedgerSpan | undefined = keep && {
     outcome: 'settled',
     patterns: keep,
-    ranges: [[0, position], ...settled],
+    ranges: [[0, position], ...entriesOf(settled)],
     ...keys,
   };
   const next = withLedger(
@@ -408,34 +501,38 @@ function afterLedgerChange(group: ConsumerGroup, change: LedgerChange, sha256: S
     ),
   );
   if (rewindTo === undefined) return next;
-  return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: [] };
+  return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
 }
 
-function withCompactLedger(group: ConsumerGroup): ConsumerGroup {
+function withCompactLedger(group: StoredGroup): StoredGroup {
   const { ledger, settings } = group;
   if (ledger?.until === undefined) return group;
   return withLedger(group, compacted(ledger, settings.filter, settledThrough(group)));
 }
 
 /** No event up to this counter is unsettled, not even one with a deferred key. */
-function settledThrough({ position, deferred = [] }: ConsumerGroup): number {
+function settledThrough({ position, deferred = [] }: Pick<ConsumerGroup, 'position' | 'deferred'>): number {
   return deferred.reduce((least, [, cursor]) => Math.min(least, cursor - 1), position);
 }
 
 /** Applies a `set` change. Resuming a webhook resets the attempts of the event that paused it. */
 function changed(
-  group: ConsumerGroup,
+  group: StoredGroup,
   { settings = group.settings, webhook }: Extract<GroupChange, { readonly action: 'set' }>,
-): Partial<ConsumerGroup> {
+): Partial<StoredGroup> {
   if (group.webhook === undefined || webhook === undefined) return { settings };
-  return { settings, webhook: { ...group.webhook, ...webhook }, ...(webhook.pausedFor === '' && { failed: [] }) };
+  return {
+    settings,
+    webhook: { ...group.webhook, ...webhook },
+    ...(webhook.pausedFor === '' && { failed: undefined }),
+  };
 }
 
 /**
  * Removes the fields that can reveal event content. For example, a webhook's target may have quoted an event in its
  * response.
  */
-function withoutEventContent(group: ConsumerGroup, sha256: Sha256, keepsErrors: boolean): ConsumerGroup {
+function withoutEventContent(group: StoredGroup, sha256: Sha256, keepsErrors: boolean): StoredGroup {
   const { webhook, attempts = [], deferred = [] } = group;
   const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred, sha256) } : group;
   if (webhook === undefined) return hashed;
@@ -445,20 +542,20 @@ function withoutEventContent(group: ConsumerGroup, sha256: Sha256, keepsErrors: 
   return { ...hashed, webhook: { ...webhook, pausedFor }, attempts: purged };
 }
 
-function withPause({ isPaused: before, ...group }: ConsumerGroup, isPaused = before): ConsumerGroup {
+function withPause({ isPaused: before, ...group }: StoredGroup, isPaused = before): StoredGroup {
   return isPaused === true ? { ...group, isPaused } : group;
 }
 
-function withCursors({ deferred: _, ...group }: ConsumerGroup, deferred: readonly NamespaceCursor[]): ConsumerGroup {
+function withCursors({ deferred: _, ...group }: StoredGroup, deferred: readonly NamespaceCursor[]): StoredGroup {
   return deferred.length === 0 ? group : { ...group, deferred };
 }
 
-type NewGeneration = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
+type NewGeneration = Pick<StoredGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
 
 function parkedAfter(
-  group: ConsumerGroup,
+  group: StoredGroup,
   { parked, unparking = NO_UNPARKING, replayed = [] }: Pick<GroupProgress, 'parked' | 'unparking' | 'replayed'>,
-): Pick<ConsumerGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
+): Pick<StoredGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
   const { copies, count, lost, isReplay } = unparking;
   // Replayed events can be settled in any order.
   const replays = without(isReplay ? mergeRanges([...group.replays, ...copies]) : group.replays, mergeRanges(replayed));
@@ -488,7 +585,7 @@ export function failingCountOf({ failed }: ConsumerGroup): number {
 
 const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
 
-function withOrigin(group: ConsumerGroup, change: FilterOrigin & { readonly settings?: GroupSettings }): ConsumerGroup {
+function withOrigin(group: StoredGroup, change: FilterOrigin & { readonly settings?: GroupSettings }): StoredGroup {
   if (change.settings === undefined) return group;
   const { limitedTo: _, ...unlimited } = group;
   return change.limitedTo === undefined ? unlimited : { limitedTo: change.limitedTo, ...unlimited };

@@ -6,6 +6,7 @@ export * from './channels.js';
 export * from './commands.js';
 export * from './consumer-groups.js';
 export * from './counter-ranges.js';
+export * from './counter-tree.js';
 export * from './definitions.js';
 export * from './erasure-list.js';
 export * from './erasures.js';

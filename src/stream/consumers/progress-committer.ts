@@ -6,12 +6,15 @@ import {
   type CounterRange,
   encodeProgress,
   type FailedEvent,
+  firstEntryOf,
   hashedCursors,
   mergeRanges,
   type NamespaceCursor,
   type Progress,
   purgedReport,
-  without,
+  type RangeTree,
+  withoutRange,
+  withRange,
 } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
@@ -71,8 +74,8 @@ export class ProgressCommitter {
   private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
   private readonly term: Term;
   private readonly append: AppendProgress;
-  /** Ranges that have been read but are neither settled nor being settled. Ascending and disjoint. */
-  private open: CounterRange[] = [];
+  /** Ranges that have been read but are neither settled nor being settled. */
+  private open: RangeTree = undefined;
   /** The number of unsettled events, including replays. */
   openCount = 0;
   /** All matching events up to this counter have been read. */
@@ -125,7 +128,7 @@ export class ProgressCommitter {
    * (see `OpenEvent.isCarried`).
    */
   rewind(position: number): void {
-    this.open = [];
+    this.open = undefined;
     this.openCount = 0;
     this.known = position;
     this.committed = position;
@@ -138,8 +141,7 @@ export class ProgressCommitter {
 
   /** Records the events that the feed has read. */
   read(events: readonly OpenEvent[], through: number, skipped: number): void {
-    // The new events follow all existing ranges, of which there may be thousands, so merge only with the last.
-    this.open.push(...mergeRanges([...this.open.splice(-1), ...rangesOf(events)]));
+    this.open = rangesOf(events).reduce(withRange, this.open);
     this.openCount += events.length;
     this.known = through;
     if (skipped > 0) this.pass({ skipped });
@@ -239,7 +241,7 @@ export class ProgressCommitter {
         for (const { resolve } of written) resolve();
       } catch (error) {
         // The append failed. Reopen the events so that the next entry does not advance the position past them.
-        this.open = mergeRanges([...this.open, ...ranges]);
+        this.open = ranges.reduce(withRange, this.open);
         this.openCount += count;
         if (passes > 1) this.passes.splice(0, passes, passed);
         for (const { reject } of written) reject(error);
@@ -250,11 +252,11 @@ export class ProgressCommitter {
 
   /** Everything up to this counter is settled. */
   private get position(): number {
-    return (this.open[0]?.[0] ?? this.known + 1) - 1;
+    return (firstEntryOf(this.open)?.[0] ?? this.known + 1) - 1;
   }
 
   private closed(ranges: readonly CounterRange[], count: number): void {
-    this.open = [...without(this.open, ranges)];
+    this.open = ranges.reduce(withoutRange, this.open);
     this.openCount -= count;
   }
 

@@ -235,7 +235,9 @@ test("the state keeps each webhook's latest attempts and its pause reason", () =
   for (let status = 1; status <= LIMITS.webhookAttempts + 5; status++) report('a', 2, status);
   report('b', 1, 410, 'gone');
   const decoded = StreamMachine.decode(machine.encode());
-  assert.deepEqual(decoded, machine);
+  assert.deepEqual({ ...decoded, groups: decoded.groups.all() }, { ...machine, groups: machine.groups.all() });
+  assert.deepEqual(new Set(decoded.groups.webhooks()), new Set(machine.groups.webhooks()));
+  assert.deepEqual(decoded.encode(), machine.encode());
   const [a, b] = decoded.groups.webhooks();
   assert.deepEqual([a?.attempts?.length, a?.attempts?.[0]?.status], [LIMITS.webhookAttempts, 6]);
   assert.deepEqual([a?.webhook.pausedFor, b?.webhook.pausedFor, b?.failed.length], ['', 'gone', 1]);
