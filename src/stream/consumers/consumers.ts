@@ -1,4 +1,4 @@
-import { SerialQueue, withTimeout } from '../../async/index.js';
+import { SerialQueue } from '../../async/index.js';
 import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
 import {
@@ -359,7 +359,7 @@ export class Consumers {
     const state = this.stateOf(name);
     if (state.failed.length > 0 || (state.settings.holdOnPark && state.parked > 0)) {
       const runner = await this.runnerOf(name);
-      await withTimeout(LIMITS.backlogWaitMs, runner.loadFailed(), this.options.clock);
+      await runner.loadFailed();
     }
     return this.running.get(state.name)?.runner;
   }

@@ -58,6 +58,10 @@ export class GroupReadAhead {
   private resume: (() => void) | undefined;
   /** The callers of {@link fill} that are waiting. */
   private readonly filling: (() => void)[] = [];
+  /** Whether a call of {@link fill} has completed. */
+  private wasFilled = false;
+  /** The counter of the newest failed event when reading started, or 0. */
+  private readonly lastFailed: number;
 
   constructor(options: GroupReadAheadOptions) {
     const { log, group, lanes } = options;
@@ -66,6 +70,7 @@ export class GroupReadAhead {
     this.replays = new Replays(log, group.name);
     this.deferred = new DeferredKeys(log, lanes, group);
     this.covered = group.position;
+    this.lastFailed = group.failed.at(-1)?.[0] ?? 0;
   }
 
   /** Call when the log, the consumers or the free memory may have changed. */
@@ -82,6 +87,18 @@ export class GroupReadAhead {
       this.filling.push(resolve);
       this.wake();
     });
+  }
+
+  /** Whether events that failed or were parked before reading started may still be unread. */
+  get lacksFailed(): boolean {
+    const { group, lanes } = this.options;
+    if (this.feed.through < this.lastFailed || lanes.parkedHolds?.wantsRead === true) return true;
+    // The feed does not read replayed or deferred events.
+    return this.lastFailed > 0 && !this.wasFilled && (group.deferred !== undefined || group.replays.length > 0);
+  }
+
+  private get seeksFailed(): boolean {
+    return this.filling.length > 0 && this.lacksFailed;
   }
 
   get isAtEnd(): boolean {
@@ -142,6 +159,7 @@ export class GroupReadAhead {
   }
 
   private filled(): void {
+    this.wasFilled ||= this.filling.length > 0;
     while (this.filling.length > 0) this.filling.pop()?.();
   }
 
@@ -153,7 +171,8 @@ export class GroupReadAhead {
 
   private get wantsEvents(): boolean {
     const { members, readyCount } = this.options.dispatcher;
-    if (members.size + this.filling.length === 0 || readyCount >= LIMITS.groupReadyEvents) return false;
+    if (members.size + this.filling.length === 0) return false;
+    if (readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
     return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
   }
 

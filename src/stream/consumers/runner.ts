@@ -156,9 +156,13 @@ export class Runner {
     }
   }
 
-  /** Resolves when the events with earlier failures are in memory, as far as there is room. */
-  loadFailed(): Promise<void> {
-    return this.workingSet.loadFailed();
+  /** Resolves when the events with earlier failures are in memory. Rejects with NOT_READY if that takes too long. */
+  async loadFailed(): Promise<void> {
+    if (await this.workingSet.loadFailed()) return;
+    throw new FlotillaError(
+      'NOT_READY',
+      `consumer group "${this.options.group.name}" is still loading its jobs; nothing was done: try again`,
+    );
   }
 
   jobs(query: JobQuery): Promise<Job[]> {

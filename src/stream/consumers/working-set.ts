@@ -1,3 +1,4 @@
+import { withTimeout } from '../../async/index.js';
 import { CounterSet, LIMITS } from '../../base/index.js';
 import type { ConsumerGroup, CounterRange } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
@@ -134,9 +135,15 @@ export class WorkingSet {
     this.start();
   }
 
-  /** Resolves when the events with earlier failures are in memory, as far as there is room. */
-  async loadFailed(): Promise<void> {
-    await Promise.race([this.readAhead.fill(), this.readPass.ended]);
+  /**
+   * Waits briefly until the events with earlier failures are in memory, as far as there is room, and returns whether
+   * they are. Loading continues in the background.
+   */
+  async loadFailed(): Promise<boolean> {
+    const { readAhead, ended, ending } = this.readPass;
+    const filled = Promise.race([readAhead.fill(), ended]).then(() => true);
+    const isFilled = await withTimeout(LIMITS.backlogWaitMs, filled, this.source.clock);
+    return !ending.signal.aborted && (isFilled ?? !readAhead.lacksFailed);
   }
 
   /** Drops erased events. Those that are `held` are only marked, and are dropped when their deliveries end. */
