@@ -9,7 +9,7 @@ import {
   type TimeBound,
 } from '../base/index.js';
 import { type Command, type Proposed, type StateMachine, traitsOf } from '../machine/index.js';
-import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
+import type { AppendResult, DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
 import { type Checkpoint, type LogRecord, type LogTail, type Membership, plainSizeOf } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
@@ -67,6 +67,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   private readonly unreachable = new Set<ActorId>();
   /** The records of the append message being processed. */
   private received: readonly LogRecord[] = [];
+  /** A learner's acknowledgements, which wait until the turn has applied what it can. */
+  private readonly learnerResults: { readonly to: ActorId; readonly message: AppendResult }[] = [];
   private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
   private stopped = false;
   private diverged: Divergence | undefined;
@@ -139,10 +141,10 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return core.termAt(core.commitIndex) === core.term;
   }
 
-  /** Whether this node is the leader and has committed its no-op, so that it knows all earlier commits. */
+  /** Whether this node is the leader and has applied its no-op, so that its state includes all earlier commits. */
   get isEstablishedLeader(): boolean {
-    const { role, commitIndex, noopIndex } = this.core;
-    return role === 'leader' && commitIndex >= (noopIndex ?? Number.POSITIVE_INFINITY);
+    const { role, noopIndex } = this.core;
+    return role === 'leader' && this.state.appliedIndex >= (noopIndex ?? Number.POSITIVE_INFINITY);
   }
 
   /** The position just before the first retained record. */
@@ -453,6 +455,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     if (this.core.hasOutput) this.processOutput();
     this.replicator.persist();
     this.handleCommit();
+    if (this.learnerResults.length > 0) this.sendLearnerResults();
     this.handleRoleChange();
     if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
     for (const { command, resolve, reject } of this.proposer.takeForwardable())
@@ -471,9 +474,20 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     if (output.acceptedFrom !== undefined) this.replicator.accept(this.received, output.acceptedFrom);
     this.received = [];
     for (const entry of output.ownEntries) this.replicator.sealOwn(entry);
-    for (const { to, message } of output.messages) transport.send(to, this.id, message, []);
+    for (const { to, message } of output.messages) {
+      if (message.type === 'append-result' && message.accepted && core.configuration.learners.includes(this.self))
+        this.learnerResults.push({ to, message });
+      else transport.send(to, this.id, message, []);
+    }
     for (let campaign = 0; campaign < output.campaigns; campaign++) observer.campaigned();
     for (const { requestId, index } of output.reads) this.parts.readIndexes.settled(requestId, index);
+  }
+
+  private sendLearnerResults(): void {
+    for (const { to, message } of this.learnerResults.splice(0)) {
+      const unapplied = Math.min(message.index, this.commitIndex) - this.state.appliedIndex;
+      this.parts.transport.send(to, this.id, unapplied > 0 ? { unapplied, ...message } : message, []);
+    }
   }
 
   private handleCommit(): void {
@@ -482,7 +496,9 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     // Above the durable index, storage may still hold conflicting entries that it is about to truncate.
     const settledIndex = logIndex(Math.min(commitIndex, durableIndex));
     stored.recordCommitIndex(settledIndex);
-    this.state.advance(settledIndex);
+    // A leader's own proposals are limited in number, and a proposer may read the state as soon as it has its result.
+    if (this.isEstablishedLeader) this.state.advance(settledIndex);
+    else this.state.catchUp(settledIndex);
     this.proposer.applied(this.state.appliedIndex);
     log.evict(settledIndex);
     if (commitIndex === this.parts.committed.index) return;

@@ -237,7 +237,7 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
     message.index <= server.log.lastIndex,
     `node ${from} acknowledged entry ${message.index}, which this leader does not have`,
   );
-  progress.acknowledged(message.index, server.nowMs);
+  progress.acknowledged(message.index, server.nowMs, message.unapplied);
   progress.isPassive = message.passive === true;
   advanceCommit(server, role);
   if (server.role !== role) return;
@@ -270,7 +270,8 @@ export function handleHeartbeatResult(
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   recordPressure(progress, message);
   progress.restartStalledSnapshot(server.nowMs - server.settings.electionTimeoutMs);
-  if (progress.takeOverdue(server.nowMs, server.settings)) sendEmptyAppend(server, from, progress);
+  if (progress.takeOverdue(server.nowMs, server.settings) || progress.needsApplyReport)
+    sendEmptyAppend(server, from, progress);
   confirmReads(server, role);
   handleQuiesceResponse(server, role, from, message);
 }

@@ -50,6 +50,8 @@ export class Progress {
   acknowledgedSentMs = Number.NEGATIVE_INFINITY;
   /** For a learner, whether it has caught up and can be promoted. */
   keepsUp = false;
+  /** For a learner, the match index without the committed entries that it has yet to apply. */
+  private reachedIndex = 0;
   private catchUpRound: { readonly through: LogIndex; readonly sinceMs: number };
   private probeSentAtMs: number | undefined;
   /** The snapshot in flight: its last index, and when the follower last reported progress on it. */
@@ -89,7 +91,8 @@ export class Progress {
   }
 
   /** Records that the follower has all entries up to `index`. */
-  acknowledged(index: LogIndex, nowMs: number): void {
+  acknowledged(index: LogIndex, nowMs: number, unapplied = 0): void {
+    this.reachedIndex = Math.max(this.reachedIndex, index - unapplied);
     if (index > this.matchIndex) {
       this.matchIndex = index;
       this.unansweredSinceMs = nowMs;
@@ -112,13 +115,19 @@ export class Progress {
 
   /**
    * A learner catches up in rounds (dissertation, section 4.2.1). A round ends when the learner has every entry that
-   * existed at its start. A round that takes at most one election timeout shows that it would not slow down a majority.
+   * existed at its start, and has applied the committed ones. A round that takes at most one election timeout shows
+   * that it would not slow down a majority.
    */
   measureCatchUp(lastIndex: LogIndex, nowMs: number, electionTimeoutMs: number): void {
-    while (!this.keepsUp && this.matchIndex >= this.catchUpRound.through) {
+    while (!this.keepsUp && this.reachedIndex >= this.catchUpRound.through) {
       this.keepsUp = nowMs - this.catchUpRound.sinceMs <= electionTimeoutMs;
       this.catchUpRound = { through: lastIndex, sinceMs: nowMs };
     }
+  }
+
+  /** Whether a learner was still applying entries, and no append is in flight whose result would update that. */
+  get needsApplyReport(): boolean {
+    return this.reachedIndex < this.matchIndex && this.state === 'replicate' && this.inFlight.length === 0;
   }
 
   /** Whether the next entry that the follower needs has been compacted away. */

@@ -120,3 +120,39 @@ test('an unfinished checkpoint is discarded if a snapshot is installed or the Ra
     assert.deepEqual(applying.stored, []);
   }
 });
+
+/** Starts to catch up with 100 records, each of which takes a millisecond. */
+function catchingUp(...boundaries: number[]): Applying {
+  const applying = new Applying(...boundaries);
+  const { state, inbox, clock } = applying;
+  const { machine } = state;
+  machine.apply = ({ index }) => {
+    assert.equal(index, machine.appliedIndex + 1);
+    machine.appliedIndex = index;
+    clock.stall(1);
+  };
+  inbox.open({ turn: () => state.catchUp(logIndex(100)), failed: (error) => assert.fail(String(error)) });
+  inbox.post();
+  return applying;
+}
+
+test('a backlog is applied in one time slice per event loop iteration, with all its checkpoints', () => {
+  const applying = catchingUp(10, 42);
+  applying.inbox.post();
+  assert.equal(applying.state.appliedIndex, 5);
+  applying.clock.runSoon();
+  assert.equal(applying.state.appliedIndex, 10);
+  applying.settle();
+  assert.equal(applying.state.appliedIndex, 100);
+  assert.deepEqual(
+    applying.stored,
+    [10, 42].map((index) => ({ index, state: index })),
+  );
+});
+
+test('the rest of a backlog is discarded if a snapshot is installed between two time slices', () => {
+  const applying = catchingUp();
+  applying.state.replaceWith(new LargeState(200));
+  applying.settle();
+  assert.equal(applying.state.appliedIndex, 200);
+});

@@ -93,6 +93,7 @@ const messages: readonly Message[] = [
     hintIndex: logIndex(0),
     hintTerm: term(0),
     passive: true,
+    unapplied: 9,
   },
   { type: 'heartbeat', term: term(7), commitIndex: logIndex(3), round: 99, quiesce: false },
   { type: 'heartbeat', term: term(7), commitIndex: logIndex(3), round: 100, quiesce: true },

@@ -6,6 +6,11 @@ import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../
 import { IndexWaiters } from '../requests/waiters.js';
 import type { CachedLog } from './cached-log.js';
 
+/** The time that a replica may spend on its backlog before it yields to the event loop. */
+const SLICE_MS = 5;
+/** This many unapplied records are normal for a follower, and are applied without a pause. */
+const ROUTINE_BACKLOG = 16;
+
 /** A checkpoint being encoded. It captures the state at `index`, even if more records are applied meanwhile. */
 interface Encoding {
   readonly index: LogIndex;
@@ -18,7 +23,7 @@ export interface AppliedStateOptions<M extends StateMachine> {
   readonly log: Pick<CachedLog, 'hot' | 'read'>;
   readonly stored: Pick<GroupLog, 'checkpointDue'> & { readonly recovered: Pick<RecoveredGroup, 'state'> };
   readonly storage: Pick<Storage, 'persist'>;
-  readonly clock: Pick<Clock, 'soon'>;
+  readonly clock: Pick<Clock, 'soon' | 'nowMs'>;
   readonly kind: Pick<MachineKind<never, M>, 'decode'>;
 }
 
@@ -34,8 +39,11 @@ export class AppliedState<M extends StateMachine> {
   private current: M;
   private readonly waiters: IndexWaiters;
   private settledIndex: LogIndex;
-  /** Set while reading from disk, which is needed for records that a restarted node did not know were committed. */
-  private isReading = false;
+  /** Set while the next records are read from disk, or wait for the next time slice. */
+  private isWaiting = false;
+  private mayPause = false;
+  /** The time used since the last pause. It spans turns, because one event loop iteration can have many. */
+  private usedMs = 0;
   /** The index of the last checkpoint that was started. */
   private checkpointIndex: LogIndex;
   /** The index of the last durable checkpoint. */
@@ -77,9 +85,14 @@ export class AppliedState<M extends StateMachine> {
 
   /** Applies records up to `index`, which must be committed and locally durable. */
   advance(index: LogIndex): void {
-    this.settledIndex = index;
-    while (!this.isReading && this.appliedIndex < index) this.applySome();
-    this.waiters.advance(this.appliedIndex);
+    this.mayPause = false;
+    this.applyThrough(index);
+  }
+
+  /** @internal Like {@link advance}, but applies a backlog in time slices, each of which is followed by a turn. */
+  catchUp(index: LogIndex): void {
+    this.mayPause = true;
+    this.applyThrough(index);
   }
 
   /** Decodes a snapshot's state without installing it. Throws if it is corrupt or from a newer version. */
@@ -104,6 +117,12 @@ export class AppliedState<M extends StateMachine> {
   stop(): void {
     this.encoding = undefined;
     this.waiters.stop();
+  }
+
+  private applyThrough(index: LogIndex): void {
+    this.settledIndex = index;
+    while (!this.isWaiting && this.appliedIndex < index) this.applySome();
+    this.waiters.advance(this.appliedIndex);
   }
 
   private applySome(): void {
@@ -172,27 +191,41 @@ export class AppliedState<M extends StateMachine> {
   private async applyStored(from: LogIndex): Promise<void> {
     const { log, inbox } = this.options;
     const { current } = this;
-    this.isReading = true;
+    this.isWaiting = true;
     try {
       const records = await log.read(from, this.nextStop(), LIMITS.readChunkBytes);
-      inbox.post(() => {
-        this.isReading = false;
-        // Skip the records if a snapshot has replaced the state meanwhile.
-        if (current === this.current) this.apply(records);
-      });
+      this.resume(current, records);
     } catch (error) {
       inbox.post(() => {
-        this.isReading = false;
+        this.isWaiting = false;
         if (current === this.current) throw error;
       });
     }
   }
 
+  private resume(machine: M, records: readonly LogRecord[]): void {
+    this.options.inbox.post(() => {
+      this.isWaiting = false;
+      // Skip the records if a snapshot has replaced the state meanwhile.
+      if (machine === this.current) this.apply(records);
+    });
+  }
+
   private apply(records: readonly LogRecord[]): void {
-    const { appliedIndex } = this;
+    const { appliedIndex, current } = this;
+    const { clock } = this.options;
     for (const record of records) {
-      this.current.apply(record, sha256Hex);
+      const isTimed = this.mayPause && this.settledIndex - record.index >= ROUTINE_BACKLOG;
+      if (isTimed && this.usedMs >= SLICE_MS) {
+        this.usedMs = 0;
+        this.isWaiting = true;
+        clock.soon(() => this.resume(current, records.slice(records.indexOf(record))));
+        return;
+      }
+      const startMs = isTimed ? clock.nowMs() : 0;
+      current.apply(record, sha256Hex);
       this.appliedBytes += plainSizeOf(record);
+      if (isTimed) this.usedMs += clock.nowMs() - startMs;
     }
     advanced(appliedIndex, this.appliedIndex, 'applying committed records');
   }

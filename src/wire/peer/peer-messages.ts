@@ -167,8 +167,8 @@ function heartbeatFromWire(wire: proto.Heartbeat): Heartbeat {
 }
 
 function appendResultToWire(result: AppendResult): proto.AppendResult {
-  const { term, accepted, index, hintIndex, hintTerm, passive = false } = result;
-  return { term, accepted, index, hintIndex, hintTerm, passive };
+  const { term, accepted, index, hintIndex, hintTerm, passive = false, unapplied = 0 } = result;
+  return { term, accepted, index, hintIndex, hintTerm, passive, unapplied };
 }
 
 function appendResultFromWire(wire: proto.AppendResult): AppendResult {
@@ -180,6 +180,7 @@ function appendResultFromWire(wire: proto.AppendResult): AppendResult {
     hintIndex: logIndex(wire.hintIndex),
     hintTerm: term(wire.hintTerm),
     ...(wire.passive && { passive: true }),
+    ...(wire.unapplied > 0 && { unapplied: wire.unapplied }),
   };
 }
 

@@ -148,6 +148,7 @@ export interface AppendResult {
   hintIndex: number;
   hintTerm: number;
   passive: boolean;
+  unapplied: number;
 }
 
 export interface Heartbeat {
@@ -1688,7 +1689,7 @@ export const Append: MessageFns<Append> = {
 };
 
 function createBaseAppendResult(): AppendResult {
-  return { term: 0, accepted: false, index: 0, hintIndex: 0, hintTerm: 0, passive: false };
+  return { term: 0, accepted: false, index: 0, hintIndex: 0, hintTerm: 0, passive: false, unapplied: 0 };
 }
 
 export const AppendResult: MessageFns<AppendResult> = {
@@ -1710,6 +1711,9 @@ export const AppendResult: MessageFns<AppendResult> = {
     }
     if (message.passive !== false) {
       writer.uint32(48).bool(message.passive);
+    }
+    if (message.unapplied !== 0) {
+      writer.uint32(56).uint64(message.unapplied);
     }
     return writer;
   },
@@ -1773,6 +1777,14 @@ export const AppendResult: MessageFns<AppendResult> = {
             }
 
             message.passive = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.unapplied = longToNumber(reader.uint64());
             continue;
           }
         }
