@@ -8,6 +8,10 @@ export const CONSUMER_LIMITS = {
    */
   groupDeferMs: 100,
   deferredNamespaces: 8192,
+  /** A node's memory for failed and postponed jobs whose content is left in the log. Webhooks have the same again. */
+  unloadedJobsBytes: 128 * 1024 * 1024,
+  /** A consumer group reports that it is full after it has had no room for new events for this long. */
+  groupFullMs: 5000,
   /** The largest `rateLimit.max`. */
   groupRateMax: 1_000_000,
   /** With `holdOnPark`, a consumer group that has this many parked events holds all its keys. */

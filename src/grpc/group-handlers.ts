@@ -214,9 +214,10 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
       $case: 'expired',
       value: { deliveryIds: [...answer.ids], erasedIds: [...(answer.erasedIds ?? [])] },
     });
-  if (answer.kind === 'changed') return responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs });
+  if (answer.kind === 'changed')
+    return { ...responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs }), full: answer.isFull === true };
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
   const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;
   const response = { $case: 'joined', value: groupToProto(group) } as const;
-  return { response, incarnation, tracksLeases, followsChanges, defersCommits };
+  return { response, incarnation, tracksLeases, followsChanges, defersCommits, full: false };
 }

@@ -17,6 +17,7 @@ import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-in
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
+import { warnWithCode } from '../warnings.js';
 import type { Delivered, Nack } from './delivery.js';
 import { FailureDetector } from './failure-detector.js';
 import { infoOf } from './group-info.js';
@@ -118,7 +119,7 @@ export class ConsumerSession {
     const scope = new AsyncResource('FlotillaConsumer');
     try {
       const call = await this.open(timeoutMs, {
-        onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events),
+        onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events, join.group),
         onEnd: (failure) =>
           this.endWith(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
       });
@@ -288,9 +289,10 @@ export class ConsumerSession {
     return receipt;
   }
 
-  private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
+  private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents, group: string): void {
     const { response, incarnation, tracksLeases, followsChanges } = message;
     this.failureDetector?.recordResponse();
+    if (message.full) warnOfFullGroup(group);
     if (response?.$case === 'joined') {
       const { ackTimeoutMs } = infoOf({ group: response.value });
       this.context.incarnation.observe(incarnation);
@@ -436,4 +438,12 @@ function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): p
     else answers.push({ deliveryId, more: 0, outcome });
   }
   return answers;
+}
+
+function warnOfFullGroup(group: string): void {
+  warnWithCode(
+    'FLOTILLA_GROUP_FULL',
+    `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
+      'jobs; nothing is lost: retry or park those jobs',
+  );
 }

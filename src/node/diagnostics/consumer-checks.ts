@@ -63,6 +63,7 @@ async function checkGroup(
     if (webhook === undefined) add(`${waiting}; connected consumers: ${members.length}`, 'group show');
     else add(waiting, 'webhook show');
   }
+  if (stats.isFull) add('has reached its memory limit, so new events wait behind its waiting jobs', 'group jobs list');
   const holding = heldKeys > 0 ? `, holding ${countText(heldKeys, 'ordering key')} until replayed or dropped` : '';
   if (parked > 0) add(`has ${countText(parked, 'parked event')}${holding}`, 'group parked list');
   if (missed > 0) add(`has missed ${countText(missed, 'event')} from before its filter grew`, 'group show');

@@ -87,7 +87,11 @@ export async function countedInfoOf(stream: Stream, name: string): Promise<Group
   return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 
-function describe(stream: Stream, group: ConsumerGroup, { declined, ...stats }: ConsumerGroupStats): GroupInfo {
+function describe(
+  stream: Stream,
+  group: ConsumerGroup,
+  { declined, isFull: _, ...stats }: ConsumerGroupStats,
+): GroupInfo {
   const failing = failingCountOf(group);
   const { name, settings, generation, position, acknowledged, redelivered } = group;
   return {

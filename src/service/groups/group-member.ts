@@ -198,6 +198,7 @@ export class MemberSession {
         expired: (ids) => void this.send({ kind: 'expired', ids }),
         erased: (erasedIds) => void this.send({ kind: 'expired', ids: [], erasedIds }),
         changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
+        full: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs, isFull: true }),
       }),
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))

@@ -50,6 +50,11 @@ export type MemberAnswer =
       /** @internal Not a separate kind, because an older node that relays the session would reject that. */
       readonly erasedIds?: readonly number[];
     }
-  | { readonly kind: 'changed'; readonly ackTimeoutMs: number }
+  | {
+      readonly kind: 'changed';
+      readonly ackTimeoutMs: number;
+      /** @internal */
+      readonly isFull?: true;
+    }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
   | { readonly kind: 'settled'; readonly requestId: string; readonly outcome: Receipt | FlotillaError | undefined };

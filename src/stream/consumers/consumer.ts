@@ -33,6 +33,8 @@ export interface ConsumerPort {
   erased?(ids: readonly number[]): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
+  /** @internal Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
+  full?(ackTimeoutMs: number): void;
   /**
    * Called when the consumer group's filter or order changes. Unless it returns true, the consumer's session and its
    * leases end.

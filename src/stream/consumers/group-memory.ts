@@ -4,6 +4,8 @@ import { type OpenEvent, weightOf } from './open-event.js';
 /** Tracks the memory used by the unsettled events of a node's consumer groups, or of its webhooks. */
 export class GroupMemory {
   bytes = 0;
+  /** @internal The memory of unloaded events (see `Backoffs`), which `bytes` excludes. */
+  unloadedBytes = 0;
   /** One-shot callbacks that run when memory is freed. */
   readonly waiting = new Set<() => void>();
 
@@ -77,6 +79,13 @@ export class GroupShare {
     if (this.isClosed) return;
     this.held += bytes;
     this.memory.changed(bytes);
+  }
+
+  /** Charges or refunds the node's budget for unloaded events. Returns false if it has no room. */
+  chargeUnloaded(bytes: number): boolean {
+    if (this.memory.unloadedBytes + bytes > LIMITS.unloadedJobsBytes) return false;
+    this.memory.unloadedBytes += bytes;
+    return true;
   }
 
   /** Frees the whole share. Later changes are ignored. */

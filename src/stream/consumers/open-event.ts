@@ -12,6 +12,9 @@ import { type DeliveryState, TRANSITIONS } from './delivery-state.js';
 const EVENT_OBJECT_BYTES = 512;
 const PAIR_BYTES = 80;
 const TAG_BYTES = 24;
+/** An unloaded event with its lane, history, timer and replicated attempts, excluding strings. */
+const UNLOADED_BYTES = 1024;
+const NO_CONTENT = new ArrayBuffer(0);
 
 /** Small events share a buffer of this size, because an allocation costs more than all other work per event. */
 const SLAB_BYTES = 2048;
@@ -78,11 +81,11 @@ export class OpenEvent {
   /** An erased event is not redelivered or parked, and its content is not quoted anywhere. */
   isErased = false;
   private currentState: DeliveryState = 'waiting';
-  private readonly shared: Shared;
-  private readonly offset: number;
-  private readonly length: number;
+  private shared: Shared;
+  private offset: number;
+  private length: number;
   private readonly parentId: Event['parentId'];
-  private readonly metadata: Event['metadata'];
+  private metadata: Event['metadata'];
 
   /** See {@link EventCopier}. */
   constructor(event: Event, shared: Shared, offset: number) {
@@ -107,7 +110,28 @@ export class OpenEvent {
     // With `assert`, every transition would build the message.
     if (TRANSITIONS[this.currentState][state] === undefined)
       throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
+    if (state !== 'closed' && this.isUnloaded) throw new AssertionFailure(`event ${this.counter} has no content`);
     this.currentState = state;
+  }
+
+  /** If set, {@link event} lacks its data and metadata. */
+  get isUnloaded(): boolean {
+    return this.shared.slab === NO_CONTENT;
+  }
+
+  unload(): void {
+    this.setContent(NO_CONTENT, undefined);
+  }
+
+  load({ data, metadata }: Event): void {
+    this.setContent(new Uint8Array(data).buffer, metadata);
+  }
+
+  private setContent(slab: ArrayBuffer, metadata: Event['metadata']): void {
+    this.shared = { ...this.shared, slab };
+    this.offset = 0;
+    this.length = slab.byteLength;
+    this.metadata = metadata;
   }
 
   get event(): Event {
@@ -130,8 +154,16 @@ export class OpenEvent {
     return this.history;
   }
 
-  /** The estimated total memory usage in bytes. */
+  /** The estimated memory usage in bytes without the data and metadata. */
+  get unloadedWeight(): number {
+    const { namespace, tags = [], history } = this;
+    const tagBytes = tags.reduce((sum, tag) => sum + TAG_BYTES + tag.length, 0);
+    return UNLOADED_BYTES + namespace.length + tagBytes + (history?.lastError?.length ?? 0);
+  }
+
+  /** The estimated memory usage in bytes that counts toward the consumer group's limit. */
   get weight(): number {
+    if (this.isUnloaded) return 0;
     return (
       this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0) + TAG_BYTES * (this.tags?.length ?? 0)
     );

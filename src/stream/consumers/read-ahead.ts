@@ -3,6 +3,7 @@ import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
+import type { Backoffs } from './backoffs.js';
 import { DeferredKeys } from './deferred-keys.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import { GroupFeed } from './feed.js';
@@ -14,6 +15,7 @@ import type { ProgressCommitter } from './progress-committer.js';
 import { Replays } from './replays.js';
 import type { SkipCount } from './skip-count.js';
 import { rangeOf } from './tally.js';
+import { loadEvents, nextToLoad } from './unloaded-events.js';
 
 export interface GroupReadAheadOptions {
   /** The consumer group's state when reading started. */
@@ -24,6 +26,7 @@ export interface GroupReadAheadOptions {
   readonly memory: GroupShare;
   readonly skips: SkipCount;
   readonly lanes: Lanes;
+  readonly backoffs: Backoffs;
   readonly progress: ProgressCommitter;
   readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'isStarved'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
@@ -31,6 +34,10 @@ export interface GroupReadAheadOptions {
   readonly signal: AbortSignal;
   /** Called with the events that were read. It must add them to the lanes (the per-key delivery queues). */
   readonly onRead: (events: readonly OpenEvent[]) => void;
+  /** Called with an unloaded event that is due and has its content again. It must queue the event. */
+  readonly onLoaded: (open: OpenEvent) => void;
+  /** Called repeatedly while waiting jobs leave no room for new events. */
+  readonly onFull: () => void;
   /** Called when retention has removed the events before `firstCounter`. */
   readonly onRemoved: (firstCounter: number) => void;
   /** Called when the holds of parked events have been read. */
@@ -40,7 +47,7 @@ export interface GroupReadAheadOptions {
 /** A consumer group whose memory is filled by fewer events than this may read beyond its limit. */
 const FEW_EVENTS = 16;
 const RELOADS_AT_ONCE = 64;
-/** Held events can fill the memory, so the replays that they wait for may use this multiple of its limit. */
+/** Blocked events can fill the memory, so the replays and retries that they await may use this multiple of it. */
 const REPLAY_ALLOWANCE = 4;
 
 /** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
@@ -55,6 +62,11 @@ export class GroupReadAhead {
   firstCounter = 1;
   /** A timer that runs while consumers are idle because memory is full. */
   private starving: Timer | 'expired' | undefined;
+  /** Whether consumers have been idle for a while, because waiting jobs leave no room for new events. */
+  isFull = false;
+  private fullTimer: Timer | undefined;
+  /** Due retries take turns with other reads, so that neither starves. */
+  private hasJustLoaded = false;
   private resume: (() => void) | undefined;
   /** The callers of {@link fill} that are waiting. */
   private readonly filling: (() => void)[] = [];
@@ -106,7 +118,7 @@ export class GroupReadAhead {
   }
 
   get lacksRoom(): boolean {
-    return this.wantsEvents && !this.hasRoom;
+    return (this.wantsEvents || this.wantsDue) && !this.hasRoom;
   }
 
   /** Whether later events of an ordering key were left in the log. */
@@ -138,16 +150,24 @@ export class GroupReadAhead {
     const { signal, log, lanes } = this.options;
     while (!signal.aborted) {
       this.skipRemoved();
+      if (this.mayUnload && this.lacksRoom) this.options.backoffs.unload();
       const { wantsEvents } = this;
+      const mayRead = wantsEvents && (this.hasRoom || this.needsReplays);
       if (lanes.parkedHolds?.wantsRead === true) {
         await lanes.parkedHolds.read(signal);
         this.options.onHoldsRead();
-      } else if (wantsEvents && (this.hasRoom || this.needsReplays)) {
+      } else if (this.mayLoadDue && !(mayRead && this.hasJustLoaded)) {
+        this.hasJustLoaded = true;
+        await this.loadDue();
+      } else if (mayRead) {
+        this.hasJustLoaded = false;
         this.endStarving();
+        this.endFull();
         await this.read();
         if (log.slices.isDue) await log.slices.next();
       } else if (!wantsEvents || !this.makeRoom()) {
         if (wantsEvents) this.options.progress.unblock();
+        if (this.isBlocked) this.watchFull();
         await new Promise<void>((resolve) => {
           this.resume = resolve;
           this.filled();
@@ -155,7 +175,51 @@ export class GroupReadAhead {
       } else await this.commit();
     }
     this.endStarving();
+    this.endFull();
     this.filled();
+  }
+
+  private get mayUnload(): boolean {
+    const { backoffs, group, activeVersion } = this.options;
+    if (backoffs.size === backoffs.unloadedCount) return false;
+    return group.settings.order !== 'all' && activeVersion.has(FEATURES.unloadedJobs);
+  }
+
+  private get wantsDue(): boolean {
+    const { backoffs, dispatcher } = this.options;
+    return backoffs.due.size > 0 && dispatcher.members.size > 0 && dispatcher.readyCount < LIMITS.groupReadyEvents;
+  }
+
+  private get mayLoadDue(): boolean {
+    const { dispatcher, memory } = this.options;
+    if (!this.wantsDue) return false;
+    return this.hasRoom || (dispatcher.isStarved && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes);
+  }
+
+  private async loadDue(): Promise<void> {
+    const { log, backoffs, memory, onLoaded } = this.options;
+    const maxBytes = Math.min(memory.quota(this.demand), LIMITS.readChunkBytes);
+    await loadEvents(log, backoffs, nextToLoad(backoffs.due, maxBytes), onLoaded);
+  }
+
+  private get isBlocked(): boolean {
+    const { backoffs, group, dispatcher } = this.options;
+    if (backoffs.size === 0 || group.settings.order === 'all') return false;
+    return this.wantsEvents && dispatcher.isStarved && !this.hasRoom;
+  }
+
+  private watchFull(): void {
+    this.fullTimer ??= this.options.clock.after(LIMITS.groupFullMs, () => {
+      this.fullTimer = undefined;
+      this.isFull = this.isBlocked;
+      if (this.isFull) this.options.onFull();
+    });
+  }
+
+  private endFull(): void {
+    this.fullTimer?.cancel();
+    this.fullTimer = undefined;
+    this.isFull = false;
   }
 
   private filled(): void {
@@ -166,7 +230,7 @@ export class GroupReadAhead {
   private get hasWork(): boolean {
     const { signal, log } = this.options;
     if (this.filling.length > 0 || firstOf(log.group).firstCounter !== this.firstCounter) return true;
-    return signal.aborted || this.wantsEvents || this.options.lanes.parkedHolds?.wantsRead === true;
+    return signal.aborted || this.wantsEvents || this.wantsDue || this.options.lanes.parkedHolds?.wantsRead === true;
   }
 
   private get wantsEvents(): boolean {
@@ -177,19 +241,22 @@ export class GroupReadAhead {
   }
 
   private get demand(): Demand {
-    const { group, dispatcher, progress } = this.options;
+    const { group, dispatcher } = this.options;
     if (group.settings.order === 'all') return 'reserve';
     if (!dispatcher.isStarved) return group.webhook === undefined ? 'ahead' : 'reserve';
-    return progress.openCount < FEW_EVENTS || this.isCatchingUp ? 'urgent' : 'ahead';
+    return this.loadedCount < FEW_EVENTS || this.isCatchingUp ? 'urgent' : 'ahead';
   }
 
   private get isCatchingUp(): boolean {
     return this.feed.isCatchingUp || this.feed.through < this.options.carriedThrough;
   }
 
+  private get loadedCount(): number {
+    return this.options.progress.openCount - this.options.backoffs.unloadedCount;
+  }
+
   private get hasRoom(): boolean {
-    const { progress, memory } = this.options;
-    return progress.openCount < LIMITS.groupEvents && memory.allows(this.demand, this.wake);
+    return this.loadedCount < LIMITS.groupEvents && this.options.memory.allows(this.demand, this.wake);
   }
 
   private get needsReplays(): boolean {

@@ -15,6 +15,7 @@ import { type AppendProgress, ProgressCommitter } from './progress-committer.js'
 import { RateLimiter, rateLimitOf } from './rate-limiter.js';
 import type { RateWindow } from './rate-window.js';
 import { Settlements } from './settlements.js';
+import { loadEvents, nextToLoad } from './unloaded-events.js';
 import { type SourceOptions, WorkingSet } from './working-set.js';
 
 export interface RunnerOptions extends SourceOptions {
@@ -42,6 +43,8 @@ export interface RunnerStats {
   readonly postponed?: number;
   /** @internal Ordering keys that parked events hold. */
   readonly heldKeys?: number;
+  /** @internal Set if waiting jobs leave no room for new events. */
+  readonly isFull?: true;
 }
 
 /** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
@@ -107,6 +110,7 @@ export class Runner {
       ...(throttled > 0 && { throttled }),
       ...(postponed > 0 && { postponed }),
       ...(heldKeys > 0 && { heldKeys }),
+      ...(this.workingSet.isFull && { isFull: true }),
     };
   }
 
@@ -176,9 +180,7 @@ export class Runner {
     const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
     const declined = this.dispatcher.offerAgain(matches);
     if (declined > 0) this.plan();
-    const events = this.workingSet.backoffs.take(matches);
-    for (const open of events) this.workingSet.redeliverAfter(0, open);
-    return events.length + declined;
+    return this.workingSet.retryNow(matches) + declined;
   }
 
   /** Parks the selected events unless they are running, and returns their number. */
@@ -188,11 +190,23 @@ export class Runner {
     const { dispatcher } = this;
     // Only a rate limit makes a job of an event that was never delivered.
     const queued = dispatcher.limiter === undefined ? dispatcher.takeReturned(matches) : dispatcher.takeReady(matches);
-    const events = [...this.workingSet.backoffs.take(matches), ...queued];
-    const reasonOf = (error: string | undefined): string =>
-      `parked by an operator${error ? `; last error: ${error}` : ''}`;
-    await Promise.all(events.map((open) => this.settlements.park(open, reasonOf(open.history?.lastError))));
-    return events.length;
+    const { backoffs } = this.workingSet;
+    const parking: Promise<void>[] = [];
+    const park = (open: OpenEvent): void => {
+      const error = open.history?.lastError;
+      const parked = this.settlements.park(open, `parked by an operator${error ? `; last error: ${error}` : ''}`);
+      // It may fail before it is awaited.
+      parked.catch(() => undefined);
+      parking.push(parked);
+    };
+    for (const open of [...backoffs.take((each) => !each.isUnloaded && matches(each)), ...queued]) park(open);
+    const unloaded = backoffs.all().filter(matches);
+    await Promise.all(parking);
+    while (unloaded.length > 0) {
+      await loadEvents(this.options.log, backoffs, unloaded.splice(0, nextToLoad(unloaded).length), park);
+      await Promise.all(parking);
+    }
+    return parking.length;
   }
 
   join(port: ConsumerPort): ConsumerHandle {

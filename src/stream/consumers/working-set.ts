@@ -62,12 +62,21 @@ export class WorkingSet {
     this.source = options.source;
     this.progress = options.progress;
     this.dispatcher = options.dispatcher;
-    this.backoffs = new Backoffs(options.source.clock, (open) => this.requeue(open));
+    this.backoffs = new Backoffs(
+      this.source.clock,
+      this.source.memory,
+      (open) => this.requeue(open),
+      () => this.wake(),
+    );
     this.readPass = this.newReadPass(options.source.group);
   }
 
   get isSuspended(): boolean {
     return this.readPass.ending.signal.aborted;
+  }
+
+  get isFull(): boolean {
+    return this.readAhead.isFull;
   }
 
   private get lanes(): Lanes {
@@ -177,6 +186,19 @@ export class WorkingSet {
     else this.backoffs.add(open, delayMs);
   }
 
+  /** Ends the backoff of the matching events, and returns their number. */
+  retryNow(matches: (open: OpenEvent) => boolean): number {
+    const { backoffs } = this;
+    const loaded = backoffs.take((open) => !open.isUnloaded && matches(open));
+    for (const open of loaded) this.redeliverAfter(0, open);
+    const unloaded = backoffs.all().filter((open) => !backoffs.due.has(open) && matches(open));
+    for (const open of unloaded) {
+      open.requireHistory().retryAtMs = this.source.clock.nowMs();
+      backoffs.end(open);
+    }
+    return loaded.length + unloaded.length;
+  }
+
   /** Whether a delivery may be waiting until these events are closed: for their keys, a slot or memory. */
   waitsFor(events: readonly OpenEvent[]): boolean {
     const { readAhead } = this;
@@ -218,6 +240,11 @@ export class WorkingSet {
       ...{ group, lanes, progress, dispatcher, signal: ending.signal },
       carriedThrough: this.carried.lastKey,
       onRead: (events) => this.add(events),
+      backoffs: this.backoffs,
+      onLoaded: (open) => this.requeue(open),
+      onFull: () => {
+        for (const { port } of dispatcher.members) port.full?.(dispatcher.settings.ackTimeoutMs);
+      },
       onRemoved: (firstCounter) => {
         this.drop(({ key }) => key < firstCounter, true);
         if (lanes.parkedHolds?.remove((copy) => copy < firstCounter) === true) this.releaseUnheld();

@@ -87,7 +87,7 @@ export interface GroupFilter extends Filter {
   readonly view?: (stored: Event) => QueuedEvent | undefined;
 }
 
-function queued(stored: Event): QueuedEvent | undefined {
+export function queued(stored: Event): QueuedEvent | undefined {
   if (stored.deliverAt !== undefined && stored.deliverAt > stored.timestampMs) return undefined;
   if (stored.metadata === undefined || !isDueNamespace(stored.namespace)) return stored;
   const original = originalOf(stored);

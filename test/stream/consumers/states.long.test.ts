@@ -23,6 +23,10 @@ function checkHolders({ stream }: TestGroup): void {
   for (const open of runner['settlements']['parking']) check(open, 'parking');
   runner['dispatcher'].takeReady((open) => check(open, 'queued'));
   for (const { state } of limiter?.['unstarted'] ?? []) assert.equal(state, 'leased');
+  const { backoffs } = runner['workingSet'];
+  const charged = [...backoffs['unloaded'].values()].reduce((sum, bytes) => sum + bytes, 0);
+  assert.equal(stream.consumers['options'].budget.groupMemory.unloadedBytes, charged);
+  for (const open of seen) assert.equal(open.isUnloaded, backoffs.isUnloaded(open));
   if (runner.isSuspended) return;
   for (const lane of lanes.all()) {
     const { first } = lane;

@@ -357,6 +357,7 @@ export interface ConsumeResponse {
   tracksLeases: boolean;
   followsChanges: boolean;
   defersCommits: boolean;
+  full: boolean;
 }
 
 export interface ExpiredDeliveries {
@@ -3850,7 +3851,14 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined, incarnation: "", tracksLeases: false, followsChanges: false, defersCommits: false };
+  return {
+    response: undefined,
+    incarnation: "",
+    tracksLeases: false,
+    followsChanges: false,
+    defersCommits: false,
+    full: false,
+  };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -3889,6 +3897,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     }
     if (message.defersCommits !== false) {
       writer.uint32(88).bool(message.defersCommits);
+    }
+    if (message.full !== false) {
+      writer.uint32(96).bool(message.full);
     }
     return writer;
   },
@@ -3992,6 +4003,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.defersCommits = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.full = reader.bool();
             continue;
           }
         }
