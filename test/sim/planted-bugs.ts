@@ -122,7 +122,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
   },
   'a learner counts toward the quorum': {
-    foundWith: 5,
+    foundWith: 3,
     bug: {
       afterInput(stream) {
         const { voters, learners } = stream.group.membership;
@@ -132,7 +132,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.3: commits ignore the outgoing voters. */
   'a joint configuration ignores the outgoing voters': {
-    foundWith: 5,
+    foundWith: 3,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
   'a candidate with an outdated log gets the vote': {

@@ -28,13 +28,16 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
         group.evictThrough = () => undefined;
       },
     },
-    13,
+    6,
   ),
-  'a purge leaves erased events in the index': planted({
-    started({ index }) {
-      index.purge = async () => undefined;
+  'a purge leaves erased events in the index': planted(
+    {
+      started({ index }) {
+        index.purge = async () => undefined;
+      },
     },
-  }),
+    2,
+  ),
   'a purge leaves a quarantined copy': planted(
     {
       concernsQuarantine: true,
@@ -54,26 +57,29 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
     }),
   ),
   /** A replay of the purged log then computes different digests for the producers' batches. */
-  'a purge drops the original digests': planted({
-    started(_, storage) {
-      const { repairs } = storeOf(storage).log;
-      const rewrite = repairs.rewrite.bind(repairs);
-      repairs.rewrite = (segment, rewriting) =>
-        rewrite(segment, {
-          ...rewriting,
-          rewrite: async (records) =>
-            (await rewriting.rewrite(records)).map((record) => {
-              if (record.purgedBy === undefined || record.kind !== 'events') return record;
-              const parts = partsOf(record).filter(({ header }) => header.flags !== DIGESTS_FLAG);
-              return withPurgedPayload(
-                record,
-                parts.map(({ bytes }) => bytes),
-                record.purgedBy,
-              );
-            }),
-        });
+  'a purge drops the original digests': planted(
+    {
+      started(_, storage) {
+        const { repairs } = storeOf(storage).log;
+        const rewrite = repairs.rewrite.bind(repairs);
+        repairs.rewrite = (segment, rewriting) =>
+          rewrite(segment, {
+            ...rewriting,
+            rewrite: async (records) =>
+              (await rewriting.rewrite(records)).map((record) => {
+                if (record.purgedBy === undefined || record.kind !== 'events') return record;
+                const parts = partsOf(record).filter(({ header }) => header.flags !== DIGESTS_FLAG);
+                return withPurgedPayload(
+                  record,
+                  parts.map(({ bytes }) => bytes),
+                  record.purgedBy,
+                );
+              }),
+          });
+      },
     },
-  }),
+    2,
+  ),
 };
 
 function planted(bug: PlantedBug, foundWith = 1): Planted {

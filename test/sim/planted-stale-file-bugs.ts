@@ -30,7 +30,7 @@ export const PLANTED_STALE_FILE_BUGS: Readonly<Record<string, Planted>> = {
     bug: rewritesJournalMarker((marker, boot) => ({ ...marker, boot })),
   },
   'a node forgets which boot stamped its files': {
-    foundWith: 2,
+    foundWith: 36,
     bug: {
       concernsStaleFiles: true,
       async opening(options) {

@@ -46,7 +46,7 @@ for (const reports of [true, false]) {
   });
 }
 
-test('a new leader that is still applying its log does not enforce a retention limit that was raised since', async () => {
+test('a new leader that is still applying its log does not enforce an outdated retention limit', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   cluster.cut(2);
