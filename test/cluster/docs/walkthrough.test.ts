@@ -90,12 +90,11 @@ async function consumesByGlob(cluster: Cluster): Promise<void> {
     ['**/s[a-b]lad', SALAD],
     ['/food', ''],
   ];
-  await Promise.all(
-    expected.map(async ([glob, output], position) => {
-      const node = cluster.node((position % 3) + 1);
-      prints(await cluster.command(node, ['consume', ...(glob === undefined ? [] : ['-n', glob])]), output);
-    }),
-  );
+  // Parallel commands can starve the nodes, and the running tail then warns that its node is not responding.
+  for (const [position, [glob, output]] of expected.entries()) {
+    const node = cluster.node((position % 3) + 1);
+    prints(await cluster.command(node, ['consume', ...(glob === undefined ? [] : ['-n', glob])]), output);
+  }
 }
 
 async function restOfTheOptions(cluster: Cluster): Promise<void> {
