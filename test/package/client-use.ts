@@ -1,11 +1,12 @@
 /** Sample client programs in each module format. Each prints `hello` once. */
+import { FUTURE_ID } from '../support/ids.js';
 
 const MAIN = `
 async function main() {
   const client = new FlotillaClient({ hosts: process.env.FLOTILLA_HOSTS });
   const { id } = await client.produce({ namespace: '/anywhere', data: 'hello' });
   for await (const event of client.read({ startAt: id, limit: 1 })) console.log(event.text());
-  await client.get('99999.1').catch((error) => {
+  await client.get('${FUTURE_ID}').catch((error) => {
     if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND') throw error;
   });
   await client.close();
@@ -34,7 +35,7 @@ async function main(): Promise<void> {
     const { counter, data }: { counter: number; data: Uint8Array } = typed;
     if (counter > 0 && data.byteLength === 5) console.log(event.text());
   }
-  const code = await client.get('99999.1').then(
+  const code = await client.get('${FUTURE_ID}').then(
     () => undefined,
     (error: unknown) => (error instanceof FlotillaError ? error.code : undefined),
   );
