@@ -52,10 +52,13 @@ test('CI always runs the standard tests, the drills, the fixtures and the rollin
 });
 
 test('successive CI runs cover every file, each within its budget', () => {
+  // A file that exceeds a share runs instead of one.
+  const shareOf = (file: string) => Math.min(secondsOf([file]), SHARE_SECONDS);
   for (const changedPaths of [[], ['src/storage/log/scrubber.ts'], houseFiles(ROOT)]) {
     const runs = Array.from({ length: 40 }, (_, turn) => ciSet(ALL, { changedPaths, turn }));
     assert.deepEqual(without(ALL, [...new Set(runs.flat())]), []);
-    for (const run of runs) assert.ok(secondsOf(run.filter((file) => !isRequired(file))) <= 2 * SHARE_SECONDS);
+    for (const run of runs)
+      assert.ok(run.reduce((sum, file) => sum + (isRequired(file) ? 0 : shareOf(file)), 0) <= 2 * SHARE_SECONDS);
   }
 });
 
