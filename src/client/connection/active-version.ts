@@ -1,4 +1,11 @@
-import { FlotillaError, LIMITS, toFlotillaError, UNKNOWN_VERSION, versionError } from '../../base/index.js';
+import {
+  FIRST_VERSION,
+  FlotillaError,
+  LIMITS,
+  toFlotillaError,
+  UNKNOWN_VERSION,
+  versionError,
+} from '../../base/index.js';
 import { type Feature, versionHas } from '../../operations/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { fetchVersions, withRetry } from './call-with-retry.js';
@@ -14,16 +21,21 @@ export function whenActive(context: ClientContext, needed: Feature): Promise<voi
   const { pool } = context;
   if (pool.activeVersion.has(needed)) return undefined;
   let mayActivate = false;
-  // Retry briefly, because a newly formed or upgraded cluster raises its version within moments.
+  let isNewCluster = false;
+  // A new cluster raises its version as soon as it can, whereas a rolling upgrade may take days.
+  const upgradeMs = Math.min(LIMITS.clientUpgradeMs, context.timeoutMs / 2);
   const shouldRetry = ({ code }: FlotillaError, waitedMs: number): boolean =>
-    code === 'UPGRADE_NEEDED' && mayActivate && waitedMs < Math.min(LIMITS.clientUpgradeMs, context.timeoutMs / 2);
+    code === 'UPGRADE_NEEDED' && mayActivate && (isNewCluster || waitedMs < upgradeMs);
   return withRetry(context, { isRead: true, shouldRetry }, async (retry) => {
     const { address } = retry;
     const call = { timeoutMs: retry.attemptTimeoutMs(), signal: undefined };
     const listed = await fetchVersions(context, address, call);
     if (pool.activeVersion.has(needed)) return;
     mayActivate = versionHas(listed.highestVersion, needed);
-    if (mayActivate && listed.activeVersion === UNKNOWN_VERSION) throw versionError(needed, UNKNOWN_VERSION);
+    isNewCluster = listed.activeVersion === FIRST_VERSION;
+    // A single node has no other member that could need an upgrade.
+    if (mayActivate && (listed.activeVersion === UNKNOWN_VERSION || listed.members.length === 1))
+      throw versionError(needed, UNKNOWN_VERSION);
     throw new FlotillaError('UPGRADE_NEEDED', `${mayActivate ? 'a cluster member' : address} ${unsupported(needed)}`);
   });
 }

@@ -10,7 +10,7 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
-import { requireNodeSupport, type VersionReport } from './learned-version.js';
+import { requireNodeSupport } from './learned-version.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
 import { linkSignals } from './signals.js';
@@ -117,7 +117,7 @@ export async function fetchVersions(
   context: ClientContext,
   address: string,
   call: AttemptLimits,
-): Promise<VersionReport> {
+): Promise<proto.ListMembersResponse> {
   const versions = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
   context.pool.activeVersion.learn(versions);
   return versions;

@@ -61,6 +61,7 @@ export class FakeNode {
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
   activeVersion = 0;
+  highestVersion = 0;
   onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
@@ -97,7 +98,7 @@ export class FakeNode {
       this.onListMembers();
       return {
         members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
-        highestVersion: 0,
+        highestVersion: this.highestVersion,
         activeVersion: this.activeVersion,
       };
     };
