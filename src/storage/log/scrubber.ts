@@ -22,6 +22,7 @@ export class Scrubber {
   private timer: Timer | undefined;
   private wake: () => void = () => undefined;
   private running: Promise<void> = Promise.resolve();
+  private roundBytes = 0;
   private stopped = false;
 
   constructor(options: ScrubberOptions) {
@@ -47,6 +48,7 @@ export class Scrubber {
   }
 
   private async round(): Promise<void> {
+    this.roundBytes = 0;
     for (const step of this.options.steps()) {
       if (this.stopped) return;
       try {
@@ -57,11 +59,13 @@ export class Scrubber {
         if (!(error instanceof FlotillaError) && systemCodeOf(error) === undefined) throw error;
       }
     }
-    if (!this.stopped) this.scheduleRound(LIMITS.scrubPauseMs);
+    const pauseMs = Math.max(LIMITS.scrubPauseMs, (this.roundBytes / 2 ** 30) * LIMITS.scrubPauseMsPerGiB);
+    if (!this.stopped) this.scheduleRound(pauseMs);
   }
 
   private async pace(bytes: number): Promise<void> {
     if (bytes > 0 && !this.stopped) {
+      this.roundBytes += bytes;
       this.options.observer.scrubbed(bytes);
       await new Promise<void>((resolve) => {
         this.wake = resolve;
