@@ -11,6 +11,7 @@ import type { DamageCase } from './cases.js';
 import { instanceOf, segmentNamed, segmentsOf } from './node-folder.js';
 import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
 import { ReadChecker, WrongResultError } from './read-checker.js';
+import { checkpointIsScrubbed } from './scrubbed-checkpoint.js';
 import type { Outcome, Table } from './table.js';
 
 export const ARGS = [
@@ -109,6 +110,7 @@ class Round {
     const logBegin = readFileSync(node.logPath).length;
     node.start();
     await this.requireRecovered(node);
+    await checkpointIsScrubbed(folder);
     if (applied !== 'damaged') return 'skipped';
     return outcomeIn(readFileSync(node.logPath, 'utf8').slice(logBegin));
   }

@@ -10,6 +10,7 @@ import { proto } from '../../src/wire/index.js';
 import { until } from '../../test/support/until.js';
 import type { DamageCase } from './cases.js';
 import { type KnownEvent, ReadChecker, WrongResultError } from './read-checker.js';
+import { checkpointIsScrubbed } from './scrubbed-checkpoint.js';
 import type { Outcome } from './table.js';
 
 /** A copy of a stopped node's directory, with the events acknowledged up to that point. */
@@ -144,6 +145,7 @@ export class Trial {
     try {
       refusal = await this.checkReads();
       await this.requireWritable();
+      if (refusal === undefined) await checkpointIsScrubbed(this.folder);
     } finally {
       await node.stop('checks complete');
     }

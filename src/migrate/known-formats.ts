@@ -16,6 +16,12 @@ import { journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.
 import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.js';
 
 /**
+ * A release that has run leaves its formats at the end of the log, or at its start after a snapshot. Checking the
+ * segments in between would read every checkpoint. The last few may not have a header, footer or checkpoint yet.
+ */
+const NEWEST_SEGMENTS = 4;
+
+/**
  * Rejects with the file name and format if a newer release wrote one of a node's metadata files. This check is
  * read-only, and runs before anything can write to the directory or quarantine it. It ignores corruption, which the
  * caller handles.
@@ -38,7 +44,8 @@ async function checkGroup(path: string): Promise<void> {
   await check([readSlots(nodeDisk, hardStatePath(path)), readSlots(nodeDisk, markerPath(path))]);
   // An interrupted snapshot or repair leaves additional `segments*` directories.
   for (const folder of (await namesIn(path)).filter((name) => name.startsWith('segments'))) {
-    for (const name of await namesIn(join(path, folder))) {
+    const names = (await namesIn(join(path, folder))).sort();
+    for (const name of names.filter((_, at) => at === 0 || at >= names.length - NEWEST_SEGMENTS)) {
       const segment = join(path, folder, name);
       await check([
         readCheckedFile(nodeDisk, headerPath(segment)),

@@ -190,7 +190,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     const [growth] = column(compared, 'growth') as Row[];
     assert.ok(Math.abs(Number(large) / Number(small) / Number(growth?.['cpuMs']) - 1) < 0.02);
     const late = await start(`aged --commands 300 --steps idle,idle --limit 0.1 ${options}`).result(TIMEOUT_MS);
-    assert.deepEqual(column(rowsIn(late.stdout), 'error'), Array(2).fill('not finished after 0.1 s'));
+    assert.deepEqual(column(rowsIn(late.stdout), 'error'), new Array(2).fill('not finished after 0.1 s'));
     assert.deepEqual([late.code, leftovers()], [1, []]);
   },
 

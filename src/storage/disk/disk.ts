@@ -37,6 +37,8 @@ export interface Disk {
    * a second call does not repeat.
    */
   checkDatabase?(path: string, required: IndexRange): Promise<DatabaseFault | undefined>;
+  /** @internal Returns a text that changes if a file with entries is written or replaced. It reads no file. */
+  fingerprintDatabase?(path: string): Promise<string>;
   /** Whether paths refer to the host's file system, so that other threads can open them. */
   readonly isOfHost?: boolean;
   /** Without a budget, replicas keep their files open. */

@@ -1,5 +1,6 @@
 import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '../disk/index.js';
 import { checkLevelFiles } from './file-check.js';
+import { fingerprintLevelFiles } from './fingerprint.js';
 import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.js';
 import { openTableReader } from './table-reader.js';
 
@@ -13,6 +14,7 @@ const hostDisk: Disk = {
   },
   openDatabase: openLevelDatabase,
   checkDatabase: checkLevelFiles,
+  fingerprintDatabase: fingerprintLevelFiles,
   openReader: openTableReader,
   databaseIsEmpty: levelDatabaseIsEmpty,
   isOfHost: true,

@@ -1,4 +1,5 @@
-import { SerialQueue } from '../../async/index.js';
+import { basename } from 'node:path';
+import { SerialQueue, TimeSlicer } from '../../async/index.js';
 import {
   type CounterSet,
   FlotillaError,
@@ -138,17 +139,23 @@ export class LogCheckpoints {
     const { segments, removals, settings } = this.parts;
     const { observer } = settings.repair;
     const { index } = segment.before;
-    if (index === 0 || !(this.stored.has(index) || segment === segments.oldest)) return;
+    const isKnown = this.stored.has(index) || segment === segments.oldest;
+    if (index === 0 || (!isKnown && index > this.through)) return;
     const found = await unlessCorrupt(readCheckpoint(settings.disk, segment));
-    if (found !== undefined) return await pace(found.byteLength);
+    if (found !== undefined) {
+      this.stored.add(index);
+      return await pace(found.byteLength);
+    }
     if (segment.isRetired) return;
     const path = checkpointPath(segment.directory);
-    observer.fileDamaged?.(path, 'it is corrupt, missing or outdated');
+    // No checkpoint is due for a segment that is started exactly at the recovered commit index.
+    const isDamaged = isKnown || (await settings.disk.list(segment.directory)).includes(basename(path));
+    if (isDamaged) observer.fileDamaged?.(path, 'it is corrupt, missing or outdated');
     try {
       const state = await removals.runRead(() => this.rebuilt(index));
       if (segment.isRetired) return;
       await this.write(segment, state);
-      observer.fileRepaired?.(path);
+      if (isDamaged) observer.fileRepaired?.(path);
     } catch (error) {
       if (!segment.isRetired) observer.fileNotRepaired?.(path, messageOf(error));
       throw error;
@@ -181,19 +188,13 @@ export class LogCheckpoints {
   }
 
   /**
-   * Verifies the checkpoints up to a committed index at startup, and returns the state at that index. Checks all of
-   * them, so that a corrupt checkpoint is repaired before a second one becomes corrupt. Throws DATA_LOSS if the first
-   * checkpoint of the log is lost.
+   * Returns the state at a committed index at startup. Throws DATA_LOSS if the first checkpoint of the log is lost. The
+   * scrub verifies those between the first and the newest.
    */
   async recover(index: LogIndex): Promise<StateMachine> {
-    const { segments } = this.parts;
-    await this.decodedAt(segments.oldest);
+    const { segments, settings } = this.parts;
+    if (segments.oldest.before.index > 0) await readCheckpoint(settings.disk, segments.oldest);
     await this.keepFirst();
-    for (const { before } of [...segments.all]) {
-      // If the records needed to rebuild a checkpoint are corrupt too, the checkpoint is rebuilt on demand after they
-      // have been repaired.
-      if (before.index < index) await unlessDataLoss(this.stateAt(before.index));
-    }
     const state = await this.stateAt(index);
     this.through = index;
     return state;
@@ -255,11 +256,15 @@ export class LogCheckpoints {
   }
 
   private async replay(state: StateMachine, through: LogIndex): Promise<void> {
+    const slices = new TimeSlicer(this.parts.settings.clock);
     while (state.appliedIndex < through) {
       const next = logIndex(state.appliedIndex + 1);
       const records = await this.read(next, through, LIMITS.readChunkBytes);
       present(records[0], `committed record ${next} is missing from the log`);
-      for (const record of records) state.apply(record, sha256Hex);
+      for (const record of records) {
+        if (slices.isDue) await slices.next();
+        state.apply(record, sha256Hex);
+      }
     }
   }
 

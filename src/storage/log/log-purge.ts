@@ -10,9 +10,10 @@ import type { SegmentedLog } from './segmented-log.js';
 
 /**
  * A sample record that a purge has rewritten. If that record is later found unpurged, its segment has been replaced
- * with an old copy.
+ * with an old copy. `fingerprint` identifies database files that are known to hold the purged record, so that a start
+ * need not open them. Releases before 0.5.0 ignore it.
  */
-type Witness = readonly [index: LogIndex, purgedBy: LogIndex];
+type Witness = readonly [index: LogIndex, purgedBy: LogIndex, fingerprint?: string];
 
 /**
  * The content of a replica's `purged` file. If the file is missing or invalid, all erasures in the log are purged
@@ -63,15 +64,41 @@ export class LogPurge implements StoredPurge {
     const stored = await readPurgedFile(log.parts.settings.disk, dirname(log.parts.path));
     if (stored?.incarnation !== purge.incarnation) return purge;
     purge.recordErasure(stored.through);
-    for (const [index, purgedBy] of stored.witnesses) {
-      if (index <= log.parts.segments.oldest.before.index) continue;
-      // A corrupt segment needs no purge, because it is repaired from peers that have applied the erasure.
-      const records = await unlessDataLoss(log.read(index, index, 1));
-      if (records !== undefined && (records[0]?.purgedBy ?? 0) < purgedBy) return purge;
+    const retained = stored.witnesses.filter(([index]) => index > log.parts.segments.oldest.before.index);
+    const witnesses: Witness[] = [];
+    for (const witness of retained) {
+      const verified = await purge.verify(witness);
+      if (verified === undefined) return purge;
+      witnesses.push(verified);
     }
     purge.through = stored.through;
-    purge.witnesses = stored.witnesses;
+    purge.witnesses = witnesses;
+    if (witnesses.some((each, at) => each !== retained[at]) && node.hasSpaceFor(0))
+      await purge.store({ ...stored, witnesses });
     return purge;
+  }
+
+  /** Returns the witness with its current fingerprint, or undefined if its record is no longer purged. */
+  private async verify(witness: Witness): Promise<Witness | undefined> {
+    const [index, purgedBy, known] = witness;
+    const fingerprint = await this.fingerprintOf(this.log.parts.segments.containing(index));
+    if (fingerprint !== undefined && fingerprint === known) return witness;
+    const records = await unlessDataLoss(this.log.read(index, index, 1));
+    // A corrupt segment needs no purge, because it is repaired from peers that have applied the erasure.
+    if (records === undefined) return witness;
+    if ((records[0]?.purgedBy ?? 0) < purgedBy) return undefined;
+    return fingerprint === undefined ? witness : [index, purgedBy, fingerprint];
+  }
+
+  private async fingerprintOf({ isSealed, database }: Segment): Promise<string | undefined> {
+    if (!isSealed) return undefined;
+    // Without a fingerprint, a start reads the record, which reports any fault.
+    return await this.log.parts.settings.disk.fingerprintDatabase?.(database.path).catch(() => undefined);
+  }
+
+  private store(content: PurgedFile): Promise<void> {
+    const { path, settings } = this.log.parts;
+    return replaceCheckedFile(settings.disk, join(dirname(path), 'purged'), content);
   }
 
   recordErasure(index: LogIndex): void {
@@ -117,7 +144,7 @@ export class LogPurge implements StoredPurge {
     // A power cut could otherwise bring back a deleted segment, an abandoned rebuild or the journal.
     for (const directory of [path, dirname(path), dirname(dirname(path))])
       await this.writing(settings.disk.syncDirectory(directory));
-    await this.writing(replaceCheckedFile(settings.disk, join(dirname(path), 'purged'), content));
+    await this.writing(this.store(content));
     this.through = through;
     this.witnesses = witnesses;
   }
@@ -214,7 +241,8 @@ export class LogPurge implements StoredPurge {
         return purged;
       },
     });
-    if (replacement !== undefined && witness !== undefined) this.recordWitness(replacement, [witness]);
+    if (replacement !== undefined && witness !== undefined)
+      this.recordWitness(replacement, [witness], await this.fingerprintOf(replacement));
     return replacement;
   }
 
@@ -223,11 +251,12 @@ export class LogPurge implements StoredPurge {
   }
 
   /** Keeps the most recently purged record of each segment as its `Witness`. */
-  private recordWitness({ before, tail }: Segment, records: readonly LogRecord[]): void {
+  private recordWitness({ before, tail }: Segment, records: readonly LogRecord[], fingerprint?: string): void {
     const isInside = ([index]: Witness): boolean => index > before.index && index <= tail.index;
     for (const { index, purgedBy } of records) {
       if (purgedBy === undefined || this.witnesses.some((each) => isInside(each) && each[1] >= purgedBy)) continue;
-      this.witnesses = [...this.witnesses.filter((each) => !isInside(each)), [index, purgedBy]];
+      const witness: Witness = fingerprint === undefined ? [index, purgedBy] : [index, purgedBy, fingerprint];
+      this.witnesses = [...this.witnesses.filter((each) => !isInside(each)), witness];
     }
   }
 

@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { logIndex } from '../../../src/base/index.js';
 import type { LevelStorage } from '../../../src/storage/index.js';
+import { UNOBSERVED } from '../../../src/storage/segment/index.js';
+import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
 import { FailingDisk } from '../failing-disk.js';
 import {
   append,
@@ -67,7 +69,7 @@ test('startup recovers the committed state and creates missing checkpoints', asy
   }
 });
 
-test('startup rebuilds corrupt or missing checkpoints, even those that it does not need', async (t) => {
+test('the scrub rebuilds the corrupt or missing checkpoints that startup did not need', async (t) => {
   const { dir } = await filledNode(t);
   await (await openNode(t, dir, SEGMENT_BYTES)).close();
   const paths = await checkpointFiles(dir);
@@ -76,7 +78,13 @@ test('startup rebuilds corrupt or missing checkpoints, even those that it does n
   assert.ok(first !== undefined && second !== undefined && paths.length > 3);
   await writeFile(first, 'damaged');
   await rm(second);
-  await openNode(t, dir, SEGMENT_BYTES);
+  const { clock, round } = steppedScrub();
+  const reported: string[] = [];
+  const observer = { ...UNOBSERVED, fileDamaged: (path: string) => reported.push(path) };
+  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { clock, observer });
+  node.storage.heal({ isAlone: true, fetch: async () => [] });
+  await round();
+  assert.deepEqual(reported, [first], 'a missing checkpoint may never have been written');
   assert.deepEqual(await checkpointFiles(dir), paths);
   assert.deepEqual(await Promise.all(paths.map((path) => readFile(path))), contents);
 });
