@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { withStorage } from '../../bench/aged/history.js';
 import { MAIL_GROUP, REFUNDS, REVENUE_PROJECTION, Shop } from '../../bench/aged/shop.js';
 import { writeAgedStore } from '../../bench/aged/store.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { PROGRESS_FLAG } from '../../src/event/index.js';
+import { StreamMachine } from '../../src/machine/stream/index.js';
 import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
 import { eventsOf, type LogRecord, partsOf } from '../../src/wire/index.js';
@@ -18,7 +19,11 @@ const shop = new Shop(120);
 const logOf = (dataDir: string): Promise<LogRecord[]> => withStorage(dataDir, SEGMENT_BYTES, readAll);
 
 /** Runs the shop's first commands through a client, a worker and a projection. Each waits for its consumer. */
-async function runShop(dataDir: string, commands: number): Promise<void> {
+async function runShop(t: TestContext, dataDir: string, commands: number): Promise<void> {
+  // Asking the node for a checkpoint would make it write another kind of record, so watch its state instead.
+  const applied = t.mock.method(StreamMachine.prototype, 'apply').mock;
+  const checkpoint = (): string =>
+    (applied.calls.at(-1)?.this as StreamMachine | undefined)?.projections[0]?.checkpoint ?? '';
   await using store = await open({ dataDir, port: 0 });
   await using client = new FlotillaClient({ hosts: store.address });
   const stop = new AbortController();
@@ -34,8 +39,8 @@ async function runShop(dataDir: string, commands: number): Promise<void> {
   ];
   for (let jobs = 0; at < commands; at++) {
     const { event, idempotencyKey, kind } = shop.command(at);
-    await client.append([event], { idempotencyKey });
-    if (kind === 'paid') await projection.waitFor();
+    const { firstId } = await client.append([event], { idempotencyKey });
+    if (kind === 'paid') await until('the checkpoint is stored', () => checkpoint() >= firstId);
     if (kind === 'placed') jobs++;
     await until('the job is settled', () =>
       group.info().then(({ acknowledged, parked }) => acknowledged + parked === jobs),
@@ -94,7 +99,7 @@ test('the generated store', async (t) => {
 
   await t.test('has the same log entries as real commands', async () => {
     const realDir = await scratchDirectory(t);
-    await runShop(realDir, 12);
+    await runShop(t, realDir, 12);
     const [real, generated] = [await logOf(realDir), await logOf(dataDir)];
     assert.deepEqual(appendsIn(generated).slice(0, 13), appendsIn(real));
     assert.deepEqual(progressFieldsIn(generated), progressFieldsIn(real));
