@@ -54,6 +54,11 @@ export class DeliveryDispatcher {
     return this.returned.length + this.lanes.readyCount;
   }
 
+  /** Whether redeliveries are waiting for a consumer with room. */
+  get hasRetries(): boolean {
+    return this.returned.length + this.isolated.length > 0;
+  }
+
   /** Whether events are waiting for a consumer with room. */
   get hasQueued(): boolean {
     return this.readyCount + this.isolated.length > 0;

@@ -28,7 +28,7 @@ export interface GroupReadAheadOptions {
   readonly lanes: Lanes;
   readonly backoffs: Backoffs;
   readonly progress: ProgressCommitter;
-  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'isStarved'>;
+  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
   readonly carriedThrough: number;
   readonly signal: AbortSignal;
@@ -185,15 +185,14 @@ export class GroupReadAhead {
     return group.settings.order !== 'all' && activeVersion.has(FEATURES.unloadedJobs);
   }
 
+  /** Retries precede new events, so they do not wait for the memory that those have filled. */
   private get wantsDue(): boolean {
     const { backoffs, dispatcher } = this.options;
-    return backoffs.due.size > 0 && dispatcher.members.size > 0 && dispatcher.readyCount < LIMITS.groupReadyEvents;
+    return backoffs.due.size > 0 && dispatcher.members.size > 0 && !dispatcher.hasRetries;
   }
 
   private get mayLoadDue(): boolean {
-    const { dispatcher, memory } = this.options;
-    if (!this.wantsDue) return false;
-    return this.hasRoom || (dispatcher.isStarved && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes);
+    return this.wantsDue && this.options.memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
   }
 
   private async loadDue(): Promise<void> {

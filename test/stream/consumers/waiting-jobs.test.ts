@@ -114,3 +114,19 @@ for (const cause of ['at the limit of waiting jobs', 'before cluster version 7']
     assert.equal((await group.work(member)).length, COUNT + 1);
     assert.equal(await findings(), '[]');
   });
+
+test('an unloaded job that is due does not wait for the backlog of a busy consumer', async () => {
+  const group = await TestGroup.create({ order: 'none' });
+  memoryOf(group).changed(1.5 * LIMITS.groupsBytes);
+  await group.append(jobs(1000));
+  const member = await group.join(1);
+  const next = (): Delivery => present(member.inbox.shift(), 'a job was delivered');
+  // The first free memory is refilled by a read that exceeds the limit.
+  for (let at = 0; at < 3; at++) await group.settle(member, { acknowledged: [next().id] });
+  const failed = next();
+  await group.settle(member, { refused: [{ id: failed.id, retryMs: 1000 }] });
+  assert.ok(memoryOf(group).unloadedBytes > 0);
+  await group.cluster.advance(1000);
+  await group.settle(member, { acknowledged: [next().id] });
+  assert.deepEqual(next().event.id, failed.event.id);
+});
