@@ -245,7 +245,8 @@ export function groupKey(name: string): string {
 /** The replicated state of all consumer groups of a stream. */
 export class ConsumerGroups {
   private readonly groups: Map<string, StoredGroup>;
-  private readonly views = new WeakMap<StoredGroup, ConsumerGroup>();
+  /** A cache, which is not part of the state. */
+  readonly #views = new WeakMap<StoredGroup, ConsumerGroup>();
   /**
    * By key, the counter up to which failed events may be obsolete because of other records than progress. The next
    * progress update removes them. Without an entry, it checks all failed events.
@@ -419,10 +420,10 @@ export class ConsumerGroups {
   }
 
   private viewOf(group: StoredGroup): ConsumerGroup {
-    let view = this.views.get(group);
+    let view = this.#views.get(group);
     if (view === undefined) {
       view = withLazyLists(group);
-      this.views.set(group, view);
+      this.#views.set(group, view);
     }
     return view;
   }
