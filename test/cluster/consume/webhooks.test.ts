@@ -97,7 +97,7 @@ test(
     assert.ok(Number(second?.at) - Number(first?.at) >= 1000, 'Retry-After is honored');
     const errors = attempts.filter(({ error }) => error !== '').map(({ error }) => error);
     assert.equal(errors[0], 'no answer within 300 ms');
-    assert.match(errors[1] ?? '', /^127\.0\.0\.2 is not a public address/);
+    assert.match(errors[1] ?? '', /^the request failed after a redirect; [^\d]*$/);
     assert.match(errors.at(-1) ?? '', /ECONNREFUSED/);
     assert.equal(attempts.find(({ status }) => status === 500)?.answer, 'status 500');
     await back.stop();
