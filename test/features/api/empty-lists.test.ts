@@ -112,15 +112,11 @@ test(
     await context.test('has a counterpart in undefined, which calls that delete or grant refuse', async () => {
       const [group, refusal] = [client.group('all'), { code: EMPTY.code, message: /has no value/ }];
       await assert.rejects(group.dropParked({ ids: undefined } as object), refusal);
-      // @ts-expect-error: the glob must have a value
       await assert.rejects(group.dropParked({ glob: undefined }), refusal);
       // @ts-expect-error: the ids must have a value
       await assert.rejects(group.parkNow({ ids: undefined }), refusal);
-      // @ts-expect-error: the tags must have a value
       await assert.rejects(client.erase({ glob: '/a', tags: undefined }), refusal);
-      // @ts-expect-error: the tags must have a value
       await assert.rejects(typed.erase({ glob: '/a', tags: undefined }), refusal);
-      // @ts-expect-error: the permissions must have a value
       await assert.rejects(client.access.createToken({ permissions: undefined }), refusal);
     });
 
