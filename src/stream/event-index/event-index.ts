@@ -12,6 +12,7 @@ import { IndexTree, type Rewrite } from './index-tree.js';
 import { IndexView } from './index-view.js';
 import { type LinkedEvents, readLinked } from './link-keys.js';
 import { plainBytesOf } from './merge-policy.js';
+import type { IndexFormat } from './posting.js';
 import type { Run } from './run.js';
 
 /** The parts of a stream's Raft group that its index uses. */
@@ -56,6 +57,8 @@ export interface EventIndexOptions {
    * purge are deleted. Default: 0.
    */
   readonly purgedThrough?: () => number;
+  /** Returns the newest format that the cluster is known to allow. */
+  readonly format: () => IndexFormat;
 }
 
 /** At most one task of each kind runs at a time. */
@@ -427,7 +430,7 @@ export class EventIndex implements BudgetUser {
     const purgedThrough = this.options.purgedThrough ?? (() => 0);
     const logPurgedThrough = (): number => Math.max(purgedThrough(), this.purgingThrough);
     const tree = await IndexTree.load(
-      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough },
+      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
       { begin, contains, purgedThrough: purgedThrough() },
     );
     if (this.isStopped) return;

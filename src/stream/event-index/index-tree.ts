@@ -6,7 +6,7 @@ import { IndexFault, type IndexFolder, type Purge } from './folder.js';
 import { MemoryTable } from './memory-table.js';
 import { mergeRuns } from './merge.js';
 import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.js';
-import type { Coverage, IndexPart } from './posting.js';
+import type { Coverage, IndexFormat, IndexPart } from './posting.js';
 import { purgeOf } from './purge.js';
 import { compareRuns, isRunName, Run, runName } from './run.js';
 import { RunWriter } from './run-writer.js';
@@ -15,6 +15,8 @@ export interface TreeOptions {
   readonly folder: IndexFolder;
   readonly budget: IndexBudget;
   readonly incarnation: string;
+  /** Returns the newest format that the cluster is known to allow. */
+  readonly format: () => IndexFormat;
   /** Returns the log index of the last erasure whose data no longer appears in records that are read from the log. */
   readonly logPurgedThrough: () => number;
 }
@@ -63,7 +65,7 @@ export class IndexTree {
   private constructor(options: TreeOptions, runs: readonly Run[], begin: LogTail) {
     this.options = options;
     this.runs = runs;
-    this.active = new MemoryTable(runs.at(-1)?.tail ?? begin, options.logPurgedThrough());
+    this.active = new MemoryTable(runs.at(-1)?.tail ?? begin, options.logPurgedThrough(), this.format);
   }
 
   /** Opens the runs that cover the log from its start, and deletes all other files. */
@@ -83,6 +85,11 @@ export class IndexTree {
     const tree = new IndexTree(options, runs, begin);
     await tree.removeUnused(names);
     return tree;
+  }
+
+  /** The format of new parts. A stored run proves that its format is allowed, even if the version is not known yet. */
+  get format(): IndexFormat {
+    return this.runs.some(({ format }) => format === 3) ? 3 : this.options.format();
   }
 
   /** Oldest first. */
@@ -109,15 +116,15 @@ export class IndexTree {
   freeze(): void {
     this.frozen = this.active;
     this.frozen.shapes().write(this.frozen, this.frozen);
-    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough());
+    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), this.format);
   }
 
   /** Replaces the frozen table with a run. */
   async flush(compresses: boolean): Promise<void> {
     const { folder, budget, incarnation } = this.options;
     const table = present(this.frozen, 'no frozen table');
-    const { after, tail, firstCounter, purgedThrough } = table;
-    const coverage = { incarnation, after, tail, firstCounter, purgedThrough };
+    const { format, after, tail, firstCounter, purgedThrough } = table;
+    const coverage = { format, incarnation, after, tail, firstCounter, purgedThrough };
     const write = (name: string): Promise<void> =>
       folder.write(name, async (output) =>
         runSliced(budget.slices, table.writing(new RunWriter(output, coverage, compresses))),
@@ -138,7 +145,10 @@ export class IndexTree {
 
   /** The runs to merge next, if any. They are newer than all runs that are in use by a merge or a purge. */
   planMerge(terms: MergeTerms): Run[] {
-    const isTaken = (run: Run): boolean => this.locks.has(run) || run.purgedThrough < (this.purging?.through ?? 0);
+    const isTaken = (run: Run): boolean =>
+      this.locks.has(run) ||
+      run.format !== this.runs.at(-1)?.format ||
+      run.purgedThrough < (this.purging?.through ?? 0);
     return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), terms);
   }
 

@@ -14,6 +14,6 @@ export { findIndexFault } from './index-check.js';
 export type { IndexView } from './index-view.js';
 export { loadRows } from './load.js';
 export { mergeRuns } from './merge.js';
-export { FORMS, type Span } from './posting.js';
+export { FORMS, type IndexFormat, type Span } from './posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
 export { Search, type SearchOptions } from './search.js';

@@ -6,6 +6,7 @@ import { UNLISTED_TAGS } from './keys.js';
 import { addingLinkKeys, type LinkedEvents } from './link-keys.js';
 import {
   type EventSink,
+  type IndexFormat,
   type IndexPart,
   type KeyCursor,
   type KeySummary,
@@ -34,6 +35,7 @@ const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
  * it. Entries are sorted on demand.
  */
 export class MemoryTable implements IndexPart, KeyCursor, EventSink {
+  readonly format: IndexFormat;
   readonly after: number;
   readonly firstCounter: number;
   tail: LogTail;
@@ -58,7 +60,8 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   private postingBytes = this.bytes;
 
   /** Starts a table for the records after `tail`. */
-  constructor(tail: LogTail, purgedThrough: number) {
+  constructor(tail: LogTail, purgedThrough: number, format: IndexFormat) {
+    this.format = format;
     this.after = tail.index;
     this.firstCounter = tail.nextCounter;
     this.tail = tail;

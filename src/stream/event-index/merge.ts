@@ -27,10 +27,17 @@ export async function mergeRuns(
 ): Promise<void> {
   const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
   const oldest = present(runs[0], 'no runs to merge');
-  const { incarnation, after, firstCounter } = oldest.header;
+  const { format, incarnation, after, firstCounter } = oldest.header;
   const { tail } = present(runs.at(-1), 'no runs to merge');
   const { purgedThrough } = job;
-  const coverage = { incarnation, after: Math.max(after, job.removedThrough), tail, firstCounter, purgedThrough };
+  const coverage = {
+    format,
+    incarnation,
+    after: Math.max(after, job.removedThrough),
+    tail,
+    firstCounter,
+    purgedThrough,
+  };
   await folder.write(job.output, async (output) => {
     const writer = new RunWriter(output, coverage, true);
     if (job.purge === undefined) await mergeLeaves(runs, writer, job, slices);

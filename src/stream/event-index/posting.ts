@@ -190,6 +190,9 @@ export interface KeyCursor {
   summarize(key: string, span: Span): Promise<KeySummary | undefined> | KeySummary | undefined;
 }
 
+/** Releases 0.3.0 and 0.4.0 use format 2. Format 3 has more kinds of keys, and needs cluster version 7. */
+export type IndexFormat = 2 | 3;
+
 /** The records after log index `after`, up to `tail`. */
 export interface Coverage {
   readonly after: number;
@@ -208,6 +211,7 @@ export interface PartShapes {
 
 /** A memory table or a run. */
 export interface IndexPart extends Coverage {
+  readonly format: IndexFormat;
   /** False if the part certainly lacks the key `UNLISTED_TAGS`, which saves every query by tag a lookup. */
   readonly hasUnlistedTags: boolean;
   /** Whether the part may have link keys, whose postings belong to earlier records than it covers. */

@@ -32,9 +32,9 @@ export class RunWriter {
   private readonly row = { key: '', index: 0, eventsBefore: 0, count: 0, postings: new ByteSink() };
 
   constructor(output: IndexOutput, coverage: RunCoverage, compresses: boolean) {
-    const { incarnation, after, tail, firstCounter, purgedThrough } = coverage;
+    const { format, incarnation, after, tail, firstCounter, purgedThrough } = coverage;
     this.output = output;
-    this.coverage = { incarnation, after, tail, firstCounter, purgedThrough };
+    this.coverage = { format, incarnation, after, tail, firstCounter, purgedThrough };
     this.compresses = compresses;
   }
 

@@ -2,12 +2,13 @@ import { asciiText, ByteSink, firstWhere, present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import { appendChecksum, Block, CHECKSUM_BYTES, type Row, verified } from './block.js';
 import { IndexFault, type IndexFolder } from './folder.js';
-import type { Coverage, IndexPart } from './posting.js';
+import type { Coverage, IndexFormat, IndexPart } from './posting.js';
 import { RunCursor } from './run-cursor.js';
 import { Shapes } from './shapes.js';
 
 /** The part of a log that a run covers. */
 export interface RunCoverage extends Coverage {
+  readonly format: IndexFormat;
   readonly incarnation: string;
 }
 
@@ -24,7 +25,6 @@ export interface RunHeader extends RunCoverage {
   readonly hasLinks?: true | undefined;
 }
 
-const RUN_FORMAT = 2;
 /** The header is JSON, padded with spaces and followed by its CRC-32. */
 export const HEADER_BYTES = 512;
 
@@ -49,7 +49,7 @@ export function compareRuns(left: Coverage, right: Coverage): number {
 
 export function encodeHeader(header: RunHeader): Uint8Array {
   const sink = new ByteSink(HEADER_BYTES);
-  sink.latin1(JSON.stringify({ format: RUN_FORMAT, ...header }).padEnd(HEADER_BYTES - 4));
+  sink.latin1(JSON.stringify(header).padEnd(HEADER_BYTES - 4));
   appendChecksum(sink, 0, 0);
   return sink.bytes;
 }
@@ -116,10 +116,15 @@ export class Run implements IndexPart {
 
   static async open(folder: RunSource, name: string, cache?: BlockCache): Promise<Run> {
     const json = asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name));
-    const { format, ...header } = JSON.parse(json) as RunHeader & { readonly format: number };
-    if (format !== RUN_FORMAT) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
+    const header = JSON.parse(json) as RunHeader;
+    const { format } = header;
+    if (format !== 2 && format !== 3) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
     if (name !== runName(header)) throw new IndexFault('corrupt', `${name} has the content of ${runName(header)}`);
     return new Run(folder, name, header, cache);
+  }
+
+  get format(): IndexFormat {
+    return this.header.format;
   }
 
   get hasUnlistedTags(): boolean {

@@ -34,13 +34,13 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
     4 * recordsPerRun,
   );
   const inputs: string[] = [];
-  let table = new MemoryTable(EMPTY_LOG_TAIL, 0);
+  let table = new MemoryTable(EMPTY_LOG_TAIL, 0, 2);
   while (inputs.length < 4) {
     for (const record of records.splice(0, recordsPerRun)) finish(table.adding(record));
     const coverage = { incarnation: '', ...table };
     inputs.push(runName(table));
     await folder.write(runName(table), async (output) => finish(table.writing(new RunWriter(output, coverage, false))));
-    table = new MemoryTable(table.tail, 0);
+    table = new MemoryTable(table.tail, 0, 2);
   }
   const job = { inputs, output: 'merged', removedThrough: 20, purgedThrough: 0 };
   return { directory, folder, openFiles, job, name: inputs[1] ?? assert.fail() };
