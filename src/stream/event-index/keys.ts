@@ -27,6 +27,8 @@ export const KEY_KINDS = {
   link: 9,
   /** One key, which describes the namespaces of each type. See shapes.ts. */
   shapes: 10,
+  /** A component of a namespace. See component-keys.ts. */
+  component: 11,
 } as const;
 
 type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];
