@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { asciiText } from '../../base/index.js';
 import { NAME_END, type NamespaceFilter } from '../../event/index.js';
 
 /*
@@ -19,11 +20,11 @@ export const KEY_KINDS = {
   snapshot: 5,
   /** The hash of an idempotency key. */
   idempotency: 6,
-  /** The hash of a type. */
+  /** The hash of a type. From format 3 on, tag names follow. See tag-names.ts. */
   type: 7,
   /** A tag, a zero byte and the hash of a type, so that a query for both skips the tag's other events. */
   tag: 8,
-  /** The key of a namespace, type or tag, a zero byte and a pass. See link-keys.ts. */
+  /** The key of a namespace, component, type or tag, a zero byte and a pass. See link-keys.ts. */
   link: 9,
   /** One key, which describes the namespaces of each type. See shapes.ts. */
   shapes: 10,
@@ -56,9 +57,18 @@ export function textOf(key: string): string {
  */
 const TYPE_HASH_BYTES = 4;
 
+/** A call of `crc32` costs several times as much as a lookup. */
+const typeHashes = new Map<string, string>();
+const CACHED_TYPES = 1024;
+
 export function typeHashOf(type: string): string {
-  const hash = crc32(type);
-  return String.fromCharCode(hash >>> 24, (hash >>> 16) & 255, (hash >>> 8) & 255, hash & 255);
+  const known = typeHashes.get(type);
+  if (known !== undefined) return known;
+  const crc = crc32(type);
+  const hash = String.fromCharCode(crc >>> 24, (crc >>> 16) & 255, (crc >>> 8) & 255, crc & 255);
+  if (typeHashes.size === CACHED_TYPES) typeHashes.clear();
+  typeHashes.set(type, hash);
+  return hash;
 }
 
 export function typeKey(typeHash: string): string {
@@ -125,7 +135,7 @@ export function keyAfter(key: string): string {
 }
 
 export function hashKey(kind: KeyKind, hash: Uint8Array): string {
-  return String.fromCharCode(kind, ...hash);
+  return String.fromCharCode(kind) + asciiText(hash);
 }
 
 export function counterKey(kind: KeyKind, counter: number): string {
@@ -172,6 +182,12 @@ export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
 
 export function exactRange(key: string): KeyRange {
   return { from: key, end: keyAfter(key), isExact: true };
+}
+
+/** The keys that start with a kind and some arbitrary bytes. */
+export function rangeBelow(from: string): KeyRange {
+  const stem = from.replace(/\xff+$/, '');
+  return { from, end: stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1), isExact: false };
 }
 
 function prefixRange(prefix: string): KeyRange {

@@ -20,7 +20,9 @@ import { RecordKeys } from './record-keys.js';
 import type { RunWriter } from './run-writer.js';
 import { scheduleKeysOf } from './schedule-keys.js';
 import { Shapes } from './shapes.js';
+import { addSingleEvent } from './single-event-keys.js';
 import { addSnapshotKey } from './snapshot-keys.js';
+import { TagNames } from './tag-names.js';
 
 /** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;
@@ -36,6 +38,7 @@ const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
  */
 export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   readonly format: IndexFormat;
+  readonly tagNames: TagNames | undefined;
   readonly after: number;
   readonly firstCounter: number;
   tail: LogTail;
@@ -62,6 +65,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   /** Starts a table for the records after `tail`. */
   constructor(tail: LogTail, purgedThrough: number, format: IndexFormat) {
     this.format = format;
+    this.tagNames = format === 2 ? undefined : new TagNames();
     this.after = tail.index;
     this.firstCounter = tail.nextCounter;
     this.tail = tail;
@@ -75,7 +79,8 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   /** `linked` holds the events of a link record. */
   *adding(record: LogRecord, linked?: readonly LinkedEvents[]): Work<void> {
     assert(follows(this.tail, record), 'the index received a record out of order');
-    if (record.kind === 'events' && record.eventCount > 0) yield* new RecordKeys(record, this).adding();
+    if (record.kind === 'events' && record.eventCount > 0 && !addSingleEvent(record, this))
+      yield* new RecordKeys(record, this).adding();
     if (linked !== undefined) {
       this.hasLinks = true;
       yield* addingLinkKeys(record, linked, this);

@@ -1,6 +1,7 @@
 import { andThen } from '../../async/index.js';
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { type LogTail, rowBounds } from '../../wire/index.js';
+import type { TagNames } from './tag-names.js';
 
 /*
  * A posting lists the events of one index key in one log record. Its encoding starts with the log index, the number of
@@ -49,6 +50,8 @@ export interface PostingSink {
 
 /** Receives the postings of events. */
 export interface EventSink extends PostingSink {
+  /** Undefined in format 2, which has neither tag names in its keys nor component keys. */
+  readonly tagNames: TagNames | undefined;
   /** Must be called for each event with tags. */
   noteTagged(typeHash: string, namespace: string): void;
 }

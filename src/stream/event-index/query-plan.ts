@@ -7,6 +7,7 @@ import {
   keyRangesOf,
   linkedKeyIn,
   linkRangeOf,
+  rangeBelow,
   tagKey,
   textOf,
   typeHashIn,
@@ -75,7 +76,7 @@ function keySetsOf({ namespaces: own, types, tags }: ItemMatcher, required: Name
   const sets = tags.map((tag) => tagKeys(tag, hashes, patterns));
   // The keys of a tag already select by type. Events without a type have no type key.
   if (tags.length === 0 && types.length > 0 && !types.includes(''))
-    sets.push({ ranges: hashes.map((hash) => exactRange(typeKey(hash))) });
+    sets.push({ ranges: hashes.map((hash) => rangeBelow(typeKey(hash))) });
   if (sets.length === 0 || !spansAll(own) || !spansAll(required)) sets.push(namespaceKeys(narrowed(own, required)));
   return sets;
 }

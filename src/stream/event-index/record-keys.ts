@@ -1,4 +1,4 @@
-import { ByteSink, firstWhere, LIMITS, present, type Work } from '../../base/index.js';
+import { ByteSink, consecutive, firstWhere, LIMITS, present, type Work } from '../../base/index.js';
 import type { StoredBatch } from '../../event/index.js';
 import {
   type BodyReader,
@@ -10,6 +10,7 @@ import {
   writeRow,
   writeRowNamespace,
 } from '../../wire/index.js';
+import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
 import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
@@ -35,6 +36,10 @@ export const COPIED_TAGS = 4;
 const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
 /** The maximum number of tag keys for one record, which limits memory use. See {@link UNLISTED_TAGS}. */
 const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
+/** The same for component keys. See {@link UNLISTED_COMPONENTS}. */
+const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
+/** Reading this many events by their ids costs less than reading even a small record. */
+export const FEW_IDS = 4;
 /** Reading an event by its id costs about as much as reading this much of a record. */
 export const BYTES_PER_ID = 4096;
 const EVENTS_AT_ONCE = 512;
@@ -48,6 +53,10 @@ class KeyEvents {
   /** The approximate size of the copies of these events. */
   bytes = 0;
   isCopied = false;
+  /** Of a namespace: the component keys of its previous event. */
+  components: readonly KeyEvents[] | undefined = undefined;
+  /** The tag names in those keys, or in the key of a type. */
+  suffix = '';
 
   constructor(key: string) {
     this.key = key;
@@ -73,6 +82,7 @@ export class RecordKeys {
   /** Only needed if the record has several batches, because a batch lists each namespace once. */
   private namespacesByKey: Map<string, KeyEvents> | undefined;
   private readonly types = new Map<string, KeyEvents>();
+  private readonly components = new Map<string, KeyEvents>();
   private readonly tags = new Map<string, KeyEvents>();
   private readonly parents = new Map<string, KeyEvents>();
   private readonly tagged = new KeyEvents(UNLISTED_TAGS);
@@ -100,9 +110,15 @@ export class RecordKeys {
     yield* this.addingPages();
     const idsMax = Math.floor(plainBytes / BYTES_PER_ID);
     yield* this.addingTags(copiedBelow, Math.max(1, idsMax));
-    // A common type has a posting in most small records, which are cheapest to scan.
-    for (const events of this.types.values()) if (this.isDue(this.list(events, idsMax))) yield;
-    for (const events of this.parents.values()) if (this.isDue(this.list(events, Math.max(4, idsMax)))) yield;
+    const fewIds = Math.max(FEW_IDS, idsMax);
+    // Earlier releases would look up the ids of a common type even if its small records are cheaper to scan.
+    const typeIds = this.sink.tagNames === undefined ? idsMax : fewIds;
+    for (const events of this.types.values()) if (this.isDue(this.list(events, typeIds))) yield;
+    for (const events of this.parents.values()) if (this.isDue(this.list(events, fewIds))) yield;
+    if (this.components.size > COMPONENT_KEYS_MAX) {
+      const all = consecutive(record.firstCounter, record.eventCount);
+      writeIdsPosting(this.sink.open(UNLISTED_COMPONENTS), { index: record.index, form: FORMS.log }, all, this.actorOf);
+    } else for (const events of this.components.values()) if (this.isDue(this.list(events, fewIds))) yield;
   }
 
   private *grouping(): Work<void> {
@@ -135,19 +151,36 @@ export class RecordKeys {
       this.eventBytes += bytes;
       const parent = columns.parents && body.parentOf(position);
       if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
-      if (columns.types === undefined && columns.tags === undefined) continue;
+      const tags = body.tagsOf(position);
+      const suffix = this.sink.tagNames?.suffixOf(tags);
+      if (suffix !== undefined) this.groupByComponents(events, body.namespaceOf(position), suffix, counter);
+      if (columns.types === undefined && tags === undefined) continue;
       const type = body.typeOf(position);
       const typeAt = columns.types?.index?.[position] ?? 0;
       typeHashes[typeAt] ??= typeHashOf(type ?? '');
-      if (type !== undefined) {
-        types[typeAt] ??= eventsOf(this.types, typeKey(typeHashes[typeAt]));
-        types[typeAt].counters.push(counter);
-      }
-      const tags = body.tagsOf(position);
+      if (type !== undefined)
+        types[typeAt] = this.groupByType(types[typeAt], typeHashes[typeAt], suffix ?? '', counter);
       if (tags === undefined) continue;
       this.sink.noteTagged(typeHashes[typeAt], body.namespaceOf(position));
       this.groupByTags(tags, typeHashes[typeAt], counter, bytes);
     }
+  }
+
+  private groupByComponents(named: KeyEvents, namespace: string, suffix: string, counter: number): void {
+    if (named.components === undefined || named.suffix !== suffix) {
+      if (this.components.size > COMPONENT_KEYS_MAX) return;
+      named.components = componentKeysOf(namespace, suffix).map((key) => eventsOf(this.components, key));
+      named.suffix = suffix;
+    }
+    for (const { counters } of named.components) counters.push(counter);
+  }
+
+  /** `previous` holds the type's previous event. */
+  private groupByType(previous: KeyEvents | undefined, typeHash: string, suffix: string, counter: number): KeyEvents {
+    const events = previous?.suffix === suffix ? previous : eventsOf(this.types, typeKey(typeHash) + suffix);
+    events.suffix = suffix;
+    events.counters.push(counter);
+    return events;
   }
 
   private groupByTags(tags: readonly string[], typeHash: string, counter: number, bytes: number): void {
