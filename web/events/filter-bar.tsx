@@ -17,8 +17,14 @@ const FIELDS = [
   { name: 'where', label: 'Field condition', placeholder: 'data.total >= 100' },
   { name: 'since', label: 'Since', placeholder: '15m or date' },
   { name: 'until', label: 'Until', placeholder: 'Now' },
-  { name: 'occurredSince', label: 'Occurred from', placeholder: 'Any time' },
-  { name: 'occurredUntil', label: 'Occurred before', placeholder: 'Any time' },
+  { name: 'occurredSince', label: 'Occurred since', placeholder: 'Any time' },
+  { name: 'occurredUntil', label: 'Occurred until', placeholder: 'Any time' },
+];
+
+/** The two ends of a range stay on one row. */
+const RANGES = [
+  ['since', 'until'],
+  ['occurredSince', 'occurredUntil'],
 ];
 
 /** `only` names the fields to show, if a listing supports only some. */
@@ -28,6 +34,11 @@ export function FilterBar({ isLive, only }: { isLive: boolean; only?: readonly s
   const fields = FIELDS.filter(
     ({ name, isRare }) => only?.includes(name) ?? (isRare ? query.has(name) : name !== 'until' || !isLive),
   );
+  // A URL can repeat a parameter. Each value gets an input.
+  const inputsOf = ({ isRare: _, ...field }: (typeof FIELDS)[number]): VNode[] =>
+    (query.has(field.name) ? query.getAll(field.name) : ['']).map((value, index) => (
+      <TextField key={`${field.name}-${index}`} {...field} defaultValue={value} />
+    ));
   const form = useRef<HTMLFormElement>(null);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the fields follow the URL whenever its filter changes
   useLayoutEffect(() => form.current?.reset(), [JSON.stringify(filter)]);
@@ -42,12 +53,12 @@ export function FilterBar({ isLive, only }: { isLive: boolean; only?: readonly s
         navigate(withQuery({ ...NEWEST, ...Object.fromEntries(fields.map(({ name }) => [name, values.all(name)])) }));
       }}
     >
-      {fields.flatMap(({ isRare: _, ...field }) =>
-        // A URL can repeat a parameter. Each value gets an input.
-        (query.has(field.name) ? query.getAll(field.name) : ['']).map((value, index) => (
-          <TextField key={`${field.name}-${index}`} {...field} defaultValue={value} />
-        )),
-      )}
+      {fields.filter(({ name }) => !RANGES.flat().includes(name)).flatMap(inputsOf)}
+      {RANGES.map((names) => (
+        <div key={names[0]} class="field-range">
+          {fields.filter(({ name }) => names.includes(name)).flatMap(inputsOf)}
+        </div>
+      ))}
       <div class="actions">
         <button type="submit" class="button">
           Apply

@@ -140,7 +140,7 @@ describe('jobs and entities in the console', () => {
     ]);
     await using tab = await open('#/streams/history/events');
     await tab.sees('/booked');
-    await tab.fill({ 'Occurred from': '2023-05-02' });
+    await tab.fill({ 'Occurred since': '2023-05-02' });
     await tab.button('Apply').click();
     await until('one event is left', async () => (await tab.page.locator('td time').count()) === 1);
     await tab.sees(/2023/, tab.page.locator('td time'));
