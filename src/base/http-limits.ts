@@ -46,7 +46,7 @@ export const HTTP_LIMITS = {
   /** Default and maximum number of events per page. */
   httpPageEvents: 100,
   httpPageEventsMax: 1000,
-  /** Namespaces that one request for a level of the namespace tree counts. */
+  /** The namespaces that are counted in one branch of the namespace tree. */
   namespaceTreeScan: 250_000,
   /** How long /v1/cluster/activity waits for a member, and how many unavailable streams it names. */
   activityTimeoutMs: 2000,

@@ -36,6 +36,10 @@ export const INDEX_LIMITS = {
   indexTickMs: 1000,
   /** The pause after a failure to update an index. */
   indexRetryMs: 2000,
+  /** A listing skips this many names before it also searches for the events of its filter. */
+  skippedNamespaces: 256,
+  /** A `latest` read with a limit lists this many names before it also walks the events of its filter. */
+  latestNamespaces: 256,
   /** The ids that a `latest` read keeps from one listing of the namespaces. */
   latestCounters: 128 * 1024,
   /** The maximum number of cached table readers per node. Each serves point reads from one sealed segment. */

@@ -22,6 +22,7 @@ export type { PurgeProgress } from './erasure/purger.js';
 export type { Search } from './event-index/index.js';
 export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
+export { onlyNames } from './namespace-search.js';
 export * from './ports.js';
 export type { FailureInfo, ProjectionHealth, RunningBatch } from './projection-monitor.js';
 export { parseRecurringEvent, type RecurringDefinition } from './recurring/definition.js';

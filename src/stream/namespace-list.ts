@@ -3,6 +3,7 @@ import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index
 import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
 import type { EventIndex, Span } from './event-index/index.js';
+import { NamespaceSearch } from './namespace-search.js';
 import { RecordTally } from './namespace-tally.js';
 import type { NamespaceCount, NamespaceCursor } from './ports.js';
 
@@ -21,7 +22,16 @@ export interface NamespaceListing {
    * committed records.
    */
   readonly range?: { readonly first: LogIndex; readonly last: LogIndex; readonly beforeCounter: number } | undefined;
+  /** @internal The caller stops after this many names, unless it is 0. */
+  readonly expected?: number;
+  /** @internal Each skipped name is deducted. Once it is negative, the listing ends early, and its rows are invalid. */
+  readonly budget?: { names: number };
 }
+
+/** A listing that skips at most this many names per result needs no search. */
+const SKIPPED_PER_NAME = 8;
+/** A row is complete only once the merge has seen the next one. */
+const LOOKAHEAD = 1;
 
 /**
  * Lists the namespaces that have events, in byte order. The index counts only whole records, so partly included records
@@ -29,53 +39,64 @@ export interface NamespaceListing {
  */
 export async function* listNamespaces(
   { first, index }: ListedLog,
-  { namespaces, after, range }: NamespaceListing,
+  listing: NamespaceListing,
   slices: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
   const { log } = index;
+  const { namespaces, after, range } = listing;
   const { last: to = log.commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
   const from = Math.max(range?.first ?? 0, first.index + 1);
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
     new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, slices });
-  const covered = (await index.query(to, (view) => view.countableThrough(first.firstCounter))) ?? 0;
+  const covered = (await index.query(to, (view) => view.tail.index)) ?? 0;
   const indexed = {
-    from: Math.max(from, await firstWhole({ first, index })),
+    from: await firstWhole({ first, index }, logIndex(from)),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
   };
   if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }], after)], slices);
-  let listed = after;
-  let fallback: NamespaceCursor | undefined;
-  const next = async (): Promise<readonly NamespaceCount[]> => {
-    if (fallback !== undefined) return await fallback.next();
-    const rows = await index.query(indexed.to, (view) =>
-      view.countNamespaces({ namespaces, after: listed, slices }, indexed, first.firstCounter),
-    );
-    if (rows === undefined || indexed.from <= log.begin.index) {
-      fallback = tally([indexed], listed);
-      return await fallback.next();
-    }
-    listed = Buffer.from(rows.at(-1)?.name ?? listed).toString();
-    return rows;
-  };
-  yield* merged(
-    [
-      { next },
-      tally(
-        [
-          { from, to: indexed.from - 1 },
-          { from: indexed.to + 1, to },
-        ],
-        after,
-      ),
-    ],
-    slices,
-  );
+  const pages = indexedPages({ first, index }, listing, indexed, slices, (name) => tally([indexed], name));
+  const edges = [
+    { from, to: indexed.from - 1 },
+    { from: indexed.to + 1, to },
+  ];
+  yield* merged([{ next: async () => (await pages.next()).value ?? [] }, tally(edges, after)], slices);
 }
 
-/** Finds the first fully retained record. The stream may start within a record, which the index counts in full. */
-async function firstWhole({ first, index: { log } }: ListedLog): Promise<LogIndex> {
-  let next = logIndex(first.index + 1);
+/** Yields no empty page. If the index fails, `tallyAfter` lists the remaining names. */
+async function* indexedPages(
+  { first, index }: ListedLog,
+  { namespaces, after, expected, budget }: NamespaceListing,
+  span: Span,
+  slices: TimeSlices,
+  tallyAfter: (name: string) => NamespaceCursor,
+): AsyncGenerator<readonly NamespaceCount[], undefined> {
+  const page = { namespaces, after, slices, limit: LIMITS.listedNamespaces as number };
+  let search: NamespaceSearch | undefined;
+  for (let listed = 0, skipped = 0; ; ) {
+    const missing = expected ? expected + LOOKAHEAD - listed : 0;
+    page.limit = missing > 0 ? Math.min(missing, LIMITS.listedNamespaces) : LIMITS.listedNamespaces;
+    const counted = await index.query(span.to, (view) => view.countNamespaces(page, span, first.firstCounter));
+    if (counted === undefined || span.from <= index.log.begin.index) break;
+    if (counted.rows.length > 0) yield counted.rows;
+    if (counted.through === undefined) return;
+    page.after = counted.through;
+    listed += counted.rows.length;
+    skipped += counted.skipped;
+    if (budget !== undefined) budget.names -= counted.skipped;
+    if (budget !== undefined && budget.names < 0) return;
+    if (page.namespaces.names !== undefined || skipped <= SKIPPED_PER_NAME * listed) continue;
+    search ??= new NamespaceSearch(index, namespaces, span, slices);
+    page.namespaces = (await search.within(skipped)) ?? namespaces;
+  }
+  const tally = tallyAfter(page.after);
+  for (let rows = await tally.next(); rows.length > 0; rows = await tally.next()) yield rows;
+  return undefined;
+}
+
+/** Skips a record in which the stream starts, because the index counts it in full. */
+async function firstWhole({ first, index: { log } }: ListedLog, from: LogIndex): Promise<LogIndex> {
+  let next = from;
   while (first.firstCounter > 1 && next <= log.commitIndex) {
     const [record] = await log.read(next, next, LIMITS.readChunkBytes);
     if (record === undefined || record.firstCounter >= first.firstCounter) break;

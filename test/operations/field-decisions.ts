@@ -272,7 +272,7 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
     position: 'startAfter incarnation endBefore endAt since until fromNow onGap',
     transport: 'op id ref credit count stop backwards',
   },
-  'NamespaceService/ListNamespaces': { checked: 'prefix' },
+  'NamespaceService/ListNamespaces': { checked: 'prefix', narrows: 'countLimit' },
   'StreamService/CreateStream': { target: 'name', unrestricted: 'deadLetters' },
   'StreamService/SetStream': { unrestricted: 'deadLetters' },
   'StreamService/PreviewRetention': { unrestricted: 'deadLetters' },

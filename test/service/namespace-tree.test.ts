@@ -12,10 +12,11 @@ async function level(
   limit: number,
   scanLimit?: number,
 ): Promise<NamespaceChild[]> {
-  async function* list({ after }: { after: string }) {
+  async function* list({ after, limit }: { after: string; limit: number }) {
     yield names
       .toSorted(compare)
       .filter((name) => compare(name, after) > 0)
+      .slice(0, limit)
       .map((namespace) => ({ namespace, count: 2 }));
   }
   const all: NamespaceChild[] = [];
@@ -57,6 +58,20 @@ test('a branch above the scan limit is marked, and its siblings are still listed
       ['/b/', 1, false],
     ],
   );
+});
+
+test('large branches share the first page, and only their first names are listed', async () => {
+  const names = ['a', 'b', 'c'].flatMap((top) => Array.from({ length: 1000 }, (_, at) => `/${top}/${1000 + at}`));
+  let listed = 0;
+  async function* list({ after, limit }: { after: string; limit: number }) {
+    const page = [...names, '/d/1', '/d/2'].filter((name) => compare(name, after) > 0).slice(0, limit);
+    listed += page.length;
+    yield page.map((namespace) => ({ namespace, count: 1 }));
+  }
+  const { children, hasMore } = await namespaceChildren(list, { prefix: '', after: '', limit: 4 }, 20);
+  const rows = children.map(({ path, events, truncated }) => `${path} ${events}${truncated ? '+' : ''}`);
+  assert.deepEqual([rows, hasMore], [['/a/ 21+', '/b/ 21+', '/c/ 21+', '/d/ 2'], false]);
+  assert.ok(listed <= 3 * 2 * 20, `${listed} names`);
 });
 
 test('a prefix must end with a slash', () => assert.rejects(level([], '/a', 1), { code: 'INVALID_ARGUMENT' }));

@@ -13,6 +13,8 @@ import { literalGlob } from './entity.js';
 import { NEWEST } from './read.js';
 
 const LEVEL_SIZE = 50;
+/** Counting a branch costs a step per namespace, so a larger one shows a lower bound. */
+const COUNT_LIMIT = 1000;
 
 /** Counting scans the index, so the tree is loaded on demand and never polled. */
 export function NamespaceTree({ stream }: { stream: string }): VNode {
@@ -41,7 +43,8 @@ interface LevelProps {
 
 function Level({ stream, prefix }: LevelProps): VNode {
   const [cursors, setCursors] = useState<readonly string[]>([]);
-  const params = { path: { stream }, query: { prefix: prefix || undefined, after: cursors.at(-1), limit: LEVEL_SIZE } };
+  const query = { prefix: prefix || undefined, after: cursors.at(-1), limit: LEVEL_SIZE, countLimit: COUNT_LIMIT };
+  const params = { path: { stream }, query };
   const level = useQuery([params], (signal) =>
     dataOf(api.GET('/v1/streams/{stream}/namespaces/children', { params, signal })),
   );

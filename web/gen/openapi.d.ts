@@ -1798,6 +1798,7 @@ export interface operations {
                 limit?: number;
                 after?: string;
                 prefix?: string;
+                countLimit?: number;
             };
             header?: never;
             path: {

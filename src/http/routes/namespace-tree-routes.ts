@@ -9,6 +9,12 @@ import { nextPath, PAGE_QUERY } from './stream-routes.js';
 const QUERY = {
   ...PAGE_QUERY,
   prefix: { type: 'string', description: 'path of a branch, such as /orders/ (default: the root)' },
+  countLimit: {
+    type: 'integer',
+    minimum: 1,
+    maximum: LIMITS.namespaceTreeScan,
+    description: `stop counting a branch that has more namespaces than this (default: ${LIMITS.namespaceTreeScan})`,
+  },
 } as const;
 
 const CHILD = object({
@@ -36,6 +42,7 @@ export function namespaceTreeRoutes({ streams }: Service): Route[] {
         const { children, hasMore } = await namespaceChildren(
           (terms) => streams.namespaces(caller, { stream, ...terms }, signal),
           { prefix, after, limit },
+          query.countLimit,
         );
         const last = hasMore ? children.at(-1) : undefined;
         return {

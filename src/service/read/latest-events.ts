@@ -2,16 +2,22 @@ import { runSliced } from '../../async/index.js';
 import { counter, LIMITS } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import { type LastBatch, retryIfOvertaken, type Stream } from '../../stream/index.js';
+import { type CounterBounds, type Stretch, walkLatest } from './latest-walk.js';
 import { removed } from './read-position.js';
 import type { ReadRange } from './read-request.js';
 import type { Reader } from './read-resources.js';
 
-/** The counters between `afterCounter` and `beforeCounter`, exclusive. */
-export type CounterBounds = Pick<ReadRange, 'afterCounter' | 'beforeCounter'>;
+/** Testing one event costs about as much as listing this many names. */
+const NAMES_PER_EVENT = 4;
+/** Each attempt at a listing may visit this many times as many names as the last. */
+const LISTING_GROWTH = 4;
+const WALKED_EVENTS = { min: 16, max: 2048 };
 
 /**
- * Selects the newest event of each namespace in a range, ordered by id. It lists the namespaces to learn their last
- * ids, and lists them again if it could not keep them all.
+ * Selects the newest event of each namespace in a range, ordered by id.
+ *
+ * A listing finds their ids at a cost per name, and cannot stop early. A walk finds them at a cost per event, including
+ * replaced events. A short listing is tried first, and a longer one whenever the walk has cost as much as that would.
  */
 export class LatestEvents {
   private readonly stream: Stream;
@@ -26,34 +32,46 @@ export class LatestEvents {
   private hasStarted = false;
   /** The counters to read next, in reverse order. */
   private counters: number[] = [];
-  /** The counters that no listing has covered yet. */
-  private unlisted: CounterBounds | undefined;
+  /** The counters that no listing or walk has covered yet. */
+  private rest: Stretch | undefined;
+  /** The number of names that the next listing may visit. */
+  private namesMax: number;
+  /** The number of events to walk before that listing. */
+  private untilListing = 0;
+  /** The number of events in the next walk. */
+  private stride: number;
 
   /** `range` determines which event of a namespace is the newest. `bounds` only filters the results. */
   constructor(
     stream: Stream,
     range: ReadRange,
     reader: Reader,
-    order: { bounds: CounterBounds; backwards: boolean; tail?: boolean },
+    order: { bounds: CounterBounds; backwards: boolean; limit: number; tail?: boolean },
   ) {
     this.stream = stream;
     this.range = range;
     this.reader = reader;
     this.backwards = order.backwards;
     this.maySkip = order.backwards || order.tail === true;
-    this.unlisted = order.bounds;
+    this.rest = { first: range.first, last: range.last, ...order.bounds };
+    const returnsEveryName =
+      order.limit === Number.POSITIVE_INFINITY &&
+      order.bounds.beforeCounter >= range.beforeCounter &&
+      range.filter.items === undefined;
+    this.namesMax = returnsEveryName ? LIMITS.latestCounters : LIMITS.latestNamespaces;
+    this.stride = Math.max(WALKED_EVENTS.min, Math.min(order.limit, LIMITS.latestNamespaces));
   }
 
   /**
    * Must be called before each {@link take}, while the reader holds no memory, because it may wait for other listings.
    */
   async hasMore(): Promise<boolean> {
-    const { unlisted } = this;
-    if (this.counters.length === 0 && unlisted !== undefined) {
-      // A short listing from the index does not need one of the node's listing slots.
-      const isShort = this.stream.index.isUsable && (await this.list(unlisted, LIMITS.listedNamespaces));
-      if (!isShort) await this.reader.withListing(async () => void (await this.list(unlisted)));
-      if (unlisted.afterCounter + 1 < this.stream.first.firstCounter) await this.refuseGap();
+    while (this.counters.length === 0 && this.rest !== undefined) {
+      const { rest, stream } = this;
+      // Without the index, each walk would scan the log.
+      if (this.untilListing > 0 && stream.index.isUsable) await this.walk(rest);
+      else await this.tryListing(rest);
+      if (rest.afterCounter + 1 < stream.first.firstCounter) await this.refuseGap();
     }
     return this.counters.length > 0;
   }
@@ -91,30 +109,57 @@ export class LatestEvents {
     if (this.hasStarted && !this.maySkip) throw await removed(this.stream, 'the next event');
   }
 
-  /** Returns false, and changes nothing, if there are more than `namesMax` namespaces. */
-  private async list(
-    { afterCounter, beforeCounter }: CounterBounds,
-    namesMax = Number.POSITIVE_INFINITY,
-  ): Promise<boolean> {
+  private async walk(stretch: Stretch): Promise<void> {
+    const { stream, range, reader, backwards, stride: events } = this;
+    const walk = async (): Promise<void> => {
+      const { counters, rest } = await retryIfOvertaken(stream.group, () =>
+        walkLatest(stream, range, reader, { stretch, backwards, events }),
+      );
+      this.counters = counters.reverse();
+      this.rest = rest;
+    };
+    await (events > LIMITS.listedNamespaces ? reader.withListing(walk) : walk());
+    this.untilListing -= events;
+    this.stride = Math.min(WALKED_EVENTS.max, 2 * events);
+  }
+
+  private async tryListing(stretch: Stretch): Promise<void> {
+    const { isUsable } = this.stream.index;
+    const namesMax = isUsable ? this.namesMax : Number.POSITIVE_INFINITY;
+    // A short listing from the index does not need one of the node's listing slots.
+    let isListed = isUsable && (await this.list(stretch, Math.min(namesMax, LIMITS.listedNamespaces)));
+    if (!isListed && namesMax > LIMITS.listedNamespaces)
+      await this.reader.withListing(async () => {
+        isListed = await this.list(stretch, namesMax);
+      });
+    if (!isListed) this.namesMax *= LISTING_GROWTH;
+    this.untilListing = this.namesMax / NAMES_PER_EVENT;
+  }
+
+  /** Returns false, and changes nothing, if the listing would visit more than `namesMax` names. */
+  private async list(stretch: Stretch, namesMax: number): Promise<boolean> {
+    const { afterCounter, beforeCounter } = stretch;
     const { stream, range, reader, backwards } = this;
     let counters: number[] = [];
-    let names = 0;
+    const budget = { names: namesMax };
     let isComplete = true;
     const trim = (): void => {
       const sorted = Float64Array.from(counters).sort();
       isComplete &&= sorted.length <= LIMITS.latestCounters;
       counters = Array.from((backwards ? sorted : sorted.reverse()).subarray(-LIMITS.latestCounters));
     };
-    for await (const { last } of stream.namespaces({ namespaces: range.filter.namespaces, after: '', range }, reader)) {
-      if (++names > namesMax) return false;
+    const listing = { namespaces: range.filter.namespaces, after: '', range, expected: namesMax + 1, budget };
+    for await (const { last } of stream.namespaces(listing, reader)) {
+      if (--budget.names < 0) break;
       if (last.counter <= afterCounter || last.counter >= beforeCounter) continue;
       if (counters.push(last.counter) === 2 * LIMITS.latestCounters) trim();
     }
+    if (budget.names < 0) return false;
     trim();
     const [farthest = 0] = counters;
-    const rest = backwards ? { afterCounter, beforeCounter: farthest } : { afterCounter: farthest, beforeCounter };
+    const rest = backwards ? { ...stretch, beforeCounter: farthest } : { ...stretch, afterCounter: farthest };
     this.counters = counters;
-    this.unlisted = isComplete ? undefined : rest;
+    this.rest = isComplete ? undefined : rest;
     return true;
   }
 }
@@ -128,7 +173,7 @@ export async function lastOfLatest(
   reader: Reader,
   { bounds, count }: { bounds: CounterBounds; count: number },
 ): Promise<CounterBounds> {
-  const latest = new LatestEvents(stream, range, reader, { bounds, backwards: true });
+  const latest = new LatestEvents(stream, range, reader, { bounds, backwards: true, limit: count });
   for (let missing = count; await latest.hasMore(); ) {
     const events = await reader.withRecords(() => latest.take(missing));
     const first = events[missing - 1];

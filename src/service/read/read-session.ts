@@ -132,11 +132,11 @@ export class ReadSession {
 
   private async latestIn(range: ReadRange, before: EventBound | undefined): Promise<LatestEvents> {
     const { stream, reader } = this.parts;
-    const { last: count, backwards, tail } = this.parts.plan;
+    const { last: count, backwards, limit, tail } = this.parts.plan;
     const { beforeCounter } = before === undefined ? range : await endPosition(stream, before);
     let bounds = { afterCounter: range.afterCounter, beforeCounter };
     if (count < Number.POSITIVE_INFINITY) bounds = await lastOfLatest(stream, range, reader, { bounds, count });
-    return new LatestEvents(stream, range, reader, { bounds, backwards, tail });
+    return new LatestEvents(stream, range, reader, { bounds, backwards, limit: Math.min(limit, count), tail });
   }
 
   /**

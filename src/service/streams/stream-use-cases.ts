@@ -158,7 +158,7 @@ export class StreamUseCases {
       await committedEnd(stream);
       await readResources.lists.take(1, signal);
       try {
-        const rows = stream.namespaces({ namespaces, after }, new Reader(readResources, signal));
+        const rows = stream.namespaces({ namespaces, after, expected: limit }, new Reader(readResources, signal));
         for await (const page of pagesOf(rows, limit)) await sink.send(page);
       } finally {
         readResources.lists.release(1);

@@ -4,12 +4,11 @@ import { ERASED_NAMESPACE, type NamespaceFilter } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Redaction } from '../../raft-group/index.js';
 import type { EventRow, LogTail } from '../../wire/index.js';
-import type { NamespaceCount } from '../ports.js';
 import { isAbsent } from './absence.js';
 import { childPostings, type Parents } from './children.js';
 import { recordWithKey } from './idempotency-keys.js';
 import type { IndexTree } from './index-tree.js';
-import { countNamespaces, type NamespacePage } from './namespace-counts.js';
+import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
 import { copiesOf, copyOf, type Found, pageOf } from './point-lookup.js';
 import type { Posting, Span } from './posting.js';
 import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
@@ -98,20 +97,10 @@ export class IndexView {
     );
   }
 
-  /** The last record up to which the stored counts include no erased event at or after `firstCounter`. */
-  async countableThrough(firstCounter: number): Promise<number> {
-    const firstHidden = this.hidden?.firstFrom(firstCounter) ?? Number.POSITIVE_INFINITY;
-    if (firstHidden >= this.tail.nextCounter) return this.tail.index;
-    return ((await this.locate(firstHidden))?.index ?? 1) - 1;
-  }
-
-  /**
-   * Counts the events in a span that has none before `firstCounter`. Returns undefined if the span ends after
-   * {@link countableThrough}.
-   */
-  async countNamespaces(page: NamespacePage, span: Span, firstCounter: number): Promise<NamespaceCount[] | undefined> {
-    if (span.to > (await this.countableThrough(firstCounter))) return undefined;
-    return await countNamespaces(this.tree, page, span);
+  /** Counts the events in a span that has none before `firstCounter`. Returns undefined unless the span is indexed. */
+  countNamespaces(page: NamespacePage, span: Span, firstCounter: number): Promise<CountedNamespaces> | undefined {
+    if (span.to > this.tail.index) return undefined;
+    return countNamespaces(this.tree.parts, page, span, this.hidden && { counters: this.hidden, firstCounter });
   }
 
   /** True proves that no indexed event matches. False proves nothing. */

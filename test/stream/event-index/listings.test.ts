@@ -1,0 +1,107 @@
+/** Listings and `latest` reads agree with a scan and stay cheap, also while the index holds erased events. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { CounterSet, finish, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { compileGlob, formatEventId } from '../../../src/event/index.js';
+import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
+import type { Stream } from '../../../src/stream/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { readWith } from '../../service/read-fixture.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
+import { TestCluster } from '../../support/fakes/test-cluster.js';
+import { scaled } from '../../support/scale.js';
+import { filled } from './filled-stream.js';
+import { RandomInputs, scanAll } from './scan-model.js';
+
+function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
+  const original = { ...LIMITS };
+  context.after(() => Object.assign(LIMITS, original));
+  Object.assign(LIMITS, limits);
+}
+
+/** Hides events as an erasure does, but never purges them. */
+function hide({ group }: Stream, counters: readonly number[]): void {
+  const erased = { through: group.commitIndex, counters: CounterSet.of(counters) };
+  group.redaction = () => ({ ...erased, apply: (records) => records.map((one) => finish(purgingRecord(one, erased))) });
+}
+
+const list = (stream: Stream, glob: string) => toArray(stream.namespaces({ namespaces: compileGlob(glob), after: '' }));
+
+for (let seed = 1; seed <= scaled(2, 40); seed++)
+  test(`listings and latest reads leave out exactly the hidden events (seed ${seed})`, async (context) => {
+    limit(context, { latestNamespaces: 2, latestCounters: 40, skippedNamespaces: 8, listedNamespaces: 30 });
+    const draws = new RandomInputs(seededRandom(seed));
+    const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 64 * 1024 });
+    await cluster.elect(1);
+    const stream = cluster.stream(1);
+    const event = () => ({
+      namespace: draws.maybe(`/busy/${draws.below(2)}`, 0.7) ?? draws.namespace(),
+      type: draws.maybe('paid'),
+      data: Buffer.alloc(draws.maybe(2500, 0.15) ?? 4),
+    });
+    for (let record = 0; record < 300; record++) {
+      trackPromise(stream.submit(packBody(Array.from({ length: draws.pick([1, 1, 2, 8]) }, event))));
+      await cluster.propagateCommit();
+    }
+    await cluster.advance(3 * LIMITS.indexTickMs);
+    const stored = await scanAll(cluster, 1);
+    await list(stream, '/**');
+    for (const share of [0, 0.01, 0.05, 0.5, 0.98]) {
+      const hidden = stored.filter(() => draws.random() < share).map(({ id }) => id.counter);
+      hide(stream, hidden);
+      const all = stored.filter(({ id }) => !hidden.includes(id.counter));
+      for (let round = 0; round < 12; round++) {
+        const glob = draws.pick(['/**', '/**', '/busy/*', '/*/1', '/*/*/é', '/wide/*7']);
+        const compiled = compileGlob(glob);
+        const matching = all.filter(({ namespace }) => compiled.matches(namespace));
+        const rows = new Map();
+        for (const { namespace, id } of matching) {
+          const { count = 0, first = id } = rows.get(namespace) ?? {};
+          rows.set(namespace, { name: Buffer.from(namespace), count: count + 1, first, last: id });
+        }
+        const sorted = [...rows.values()].sort((left, right) => left.name.compare(right.name));
+        assert.deepEqual(await Promise.all([list(stream, glob), list(stream, glob)]), [sorted, sorted], glob);
+
+        const [after, at, before] = [1, 2, 3].map(() => draws.maybe(draws.pick(stored).id));
+        const [types, backwards, count] = [draws.maybe(['paid']), draws.random() < 0.5, draws.pick([0, 1, 30])];
+        const known = matching.filter(({ id }) => !at || id.counter <= at.counter);
+        const expected = [...new Map(known.map((each) => [each.namespace, each])).values()]
+          .filter(({ type }) => !types || type === 'paid')
+          .map(({ id }) => id.counter)
+          .filter((each) => (!after || each > after.counter) && (!before || each < before.counter))
+          .sort((left, right) => (backwards ? right - left : left - right));
+        const [startAfter = '', endAt = '', endBefore = ''] = [after, at, before].map((id) => id && formatEventId(id));
+        const request = { filter: { globs: [glob], types }, backwards, limit: count, startAfter, endAt, endBefore };
+        const { counters } = await readWith(stream, { latest: true, ...request });
+        assert.deepEqual(counters, expected.slice(0, count || undefined), JSON.stringify(request));
+      }
+    }
+  });
+
+for (const [kind, bytes] of Object.entries({ copied: 20, uncopied: 200 }))
+  test(`hidden events add little to a listing of long histories of ${kind} events`, async (context) => {
+    limit(context, { indexLeafCacheBytes: 0 });
+    const eventAt = (at: number) => ({ namespace: `/meters/${at % 5}`, data: Buffer.alloc(bytes) });
+    const { cluster, stream, storage, files } = await filled(eventAt);
+    await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+    const measured = async () => {
+      [storage.readRequests, files.reads] = [0, 0];
+      const counts = (await list(stream, '/meters/*')).map(({ count }) => count);
+      return { counts, records: storage.readRequests, leaves: files.reads };
+    };
+    await measured();
+    const before = await measured();
+    hide(stream, [501, 5001, 9002]);
+    const { counts, records, leaves } = await measured();
+    assert.deepEqual([counts, records], [[1998, 1999, 2000, 2000, 2000], 0]);
+    assert.ok(leaves <= 2 * before.leaves, `${leaves} leaves instead of ${before.leaves}`);
+  });
+
+test('a page of latest events does not walk the whole history of names that change often', async (context) => {
+  limit(context, { latestNamespaces: 16, readChunkBytes: 4096 });
+  const { stream, storage } = await filled((at) => ({ namespace: `/prices/${at % 50}`, data: Buffer.alloc(8) }));
+  storage.readRequests = 0;
+  assert.deepEqual((await readWith(stream, { latest: true, limit: 2 })).counters, [9951, 9952]);
+  assert.ok(storage.readRequests <= 2, `${storage.readRequests} reads of the log`);
+});
