@@ -15,6 +15,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['migrate', () => import('./migrate.js')],
   ['scaling', () => import('./scaling.js')],
   ['aged', () => import('./aged/compare.js')],
+  ['operations', () => import('./aged/operations/run.js')],
   ['streams', () => import('./streams.js')],
   ['schedules', () => import('./schedules.js')],
   ['failover', () => import('./failover.js')],

@@ -32,12 +32,16 @@ export function loopbackVariables(port: number): Record<string, string> {
   };
 }
 
-export async function startS3(kind: (typeof S3_SERVERS)[number]): Promise<S3Server> {
+/** With `kept`, the objects stay in that folder after the server stops. */
+export async function startS3(
+  kind: (typeof S3_SERVERS)[number],
+  kept?: { readonly folder: string; readonly port: number },
+): Promise<S3Server> {
   const program = resolve(process.env['S3_BIN'] ?? '.setup/s3/bin', kind === 'rclone' ? 'rclone' : 'weed');
   if (!existsSync(program)) throw new Error(`${program} is missing; install it as .ci/run does, or set S3_BIN`);
-  const folder = mkdtempSync(join(tmpdir(), 'flotilla-s3-'));
-  mkdirSync(join(folder, 'data'));
-  const port = await freePortRange(8);
+  const folder = kept?.folder ?? mkdtempSync(join(tmpdir(), 'flotilla-s3-'));
+  mkdirSync(join(folder, 'data'), { recursive: true });
+  const port = kept?.port ?? (await freePortRange(8));
   const child = spawn(program, kind === 'rclone' ? rcloneArguments(port) : weedArguments(folder, port), {
     cwd: folder,
     env: { HOME: folder, TMPDIR: folder, AWS_EC2_METADATA_DISABLED: 'true' },
@@ -49,7 +53,7 @@ export async function startS3(kind: (typeof S3_SERVERS)[number]): Promise<S3Serv
   });
   const remove = (): void => {
     child.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    if (kept === undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', remove);
   const stop = async (): Promise<void> => {

@@ -1,0 +1,94 @@
+/** The conditions that an operator waits for. */
+import { open, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ACTORS, type Deployment } from './deployment.js';
+
+/** A node indexes its latest events only when a query needs them. */
+const SMALL_LAG_EVENTS = 5000;
+/** The start of an index file of 0.4.0. */
+const OLD_RUN_HEADER = '{"format":2,';
+
+export async function leaderOf(deployment: Deployment): Promise<number> {
+  let leader = 0;
+  await deployment.until('the stream has a leader', async () => {
+    for (const actor of deployment.running)
+      if ((await deployment.metric(actor, 'raft_is_leader')) === 1) leader = actor;
+    return leader !== 0;
+  });
+  return leader;
+}
+
+export async function untilSafeToStop(deployment: Deployment, actor: number): Promise<void> {
+  await deployment.cli(
+    'cluster',
+    'safe-to-stop',
+    String(actor),
+    '--strict',
+    '--wait',
+    '1d',
+    '-H',
+    deployment.hosts.join(),
+  );
+}
+
+export async function untilVoting(deployment: Deployment): Promise<void> {
+  await using client = await deployment.connect();
+  await deployment.until('all nodes vote', async () => {
+    const { replicas } = await client.stream();
+    return replicas.filter(({ voter }) => voter).length === ACTORS.length;
+  });
+}
+
+export async function untilIndexed(deployment: Deployment): Promise<void> {
+  for (const actor of deployment.running)
+    await deployment.until(
+      `node ${actor} has its index`,
+      async () => (await deployment.metric(actor, 'index_lag_events')) <= SMALL_LAG_EVENTS,
+    );
+}
+
+/** Merges continue after a task, and must not count toward the next one. */
+export async function untilMerged(deployment: Deployment): Promise<void> {
+  let quiet = 0;
+  await deployment.until('no node merges index files', async () => {
+    quiet = (await indexFilesOf(deployment)).some((path) => path.endsWith('.tmp')) ? 0 : quiet + 1;
+    return quiet === 3;
+  });
+}
+
+export function untilConverted(deployment: Deployment): Promise<void> {
+  return deployment.until('the indexes are converted', async () => {
+    // A file that has disappeared may have been replaced by another old one.
+    for (const path of await indexFilesOf(deployment)) if (await isOldRun(path).catch(() => true)) return false;
+    return true;
+  });
+}
+
+/** Waits until the bucket has the events that exist now. */
+export async function untilBackedUp(deployment: Deployment): Promise<void> {
+  await using client = await deployment.connect();
+  const [last] = await collect(client.read({ backwards: true, limit: 1, consistency: 'confirmed' }));
+  await deployment.until('the events are backed up', async () => {
+    const { streams, problems } = await client.backupStatus();
+    if (problems.length > 0) throw new Error(`the backup is failing: ${problems.join('; ')}`);
+    return Number(streams[0]?.lastCounter) >= Number(last?.counter);
+  });
+}
+
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all: Item[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+async function indexFilesOf(deployment: Deployment): Promise<string[]> {
+  const paths: string[] = [];
+  for (const folder of deployment.running.map((actor) => deployment.replicaPath(actor, 'index')))
+    for (const name of await readdir(folder).catch(() => [])) paths.push(join(folder, name));
+  return paths;
+}
+
+async function isOldRun(path: string): Promise<boolean> {
+  await using file = await open(path);
+  return (await file.read(Buffer.alloc(OLD_RUN_HEADER.length))).buffer.toString() === OLD_RUN_HEADER;
+}

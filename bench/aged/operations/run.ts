@@ -1,0 +1,112 @@
+/** Runs the operator's tasks on three nodes that start from an aged store. Prints one JSON line for each task. */
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { defaultSegmentBytes, messageOf } from '../../../src/base/index.js';
+import { print } from '../../harness/figures.js';
+import {
+  checkout,
+  choices,
+  count,
+  defineBenchmark,
+  path,
+  type Settings,
+  seconds,
+  UsageError,
+} from '../../harness/options.js';
+import { cachedAgedStore } from '../store.js';
+import { Application } from './application.js';
+import { ACTORS, Deployment, type DeploymentState, statePathOf } from './deployment.js';
+import { cachedAgedCluster, copyFiles } from './seed.js';
+import { TASKS, type Trial } from './tasks.js';
+
+type Task = keyof typeof TASKS;
+
+const OPTIONS = {
+  commands: count('commands in the store', 200_000),
+  tasks: choices('what to do, in this order', Object.keys(TASKS) as Task[]),
+  limit: seconds('the time limit of one task with its preparation, in seconds', 1800),
+  seconds: seconds('how long the commands continue after a task', 5),
+  directory: path('keeps the cluster and its logs here, or resumes the cluster that is here'),
+  segmentBytes: count('the size of a segment', defaultSegmentBytes()),
+  writtenBy: checkout('the checkout that creates the cluster and runs it until the upgrade, if not the measured one'),
+  cache: path('the directory of generated stores, if not flotilla-aged in the temporary directory'),
+};
+const CHECK_LIMIT_MS = 120_000;
+
+export const benchmark = defineBenchmark("The operator's tasks on an aged cluster under load", OPTIONS, run);
+
+async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
+  const { directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-')) } = settings;
+  if (settings.directory === undefined)
+    process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  const beginMs = performance.now();
+  const isResumed = existsSync(statePathOf(directory));
+  const state: DeploymentState = isResumed
+    ? JSON.parse(readFileSync(statePathOf(directory), 'utf8'))
+    : await createCluster(directory, settings);
+  await using deployment = new Deployment({ ...settings, directory }, state);
+  deployment.update(state);
+  print({ commands: state.commands, directory, isResumed, preparedMs: performance.now() - beginMs });
+  for (const task of settings.tasks) {
+    if (task !== 'upgrade' && Object.values(deployment.state.releases).some(Boolean)) {
+      await deployment.stop(ACTORS, 'SIGTERM');
+      deployment.update({ releases: {} });
+    }
+    const row = { task, commands: state.commands, ...(await measure(task, deployment, settings)) };
+    print(row);
+    appendFileSync(deployment.path('results.jsonl'), `${JSON.stringify(row)}\n`);
+  }
+}
+
+async function createCluster(directory: string, settings: Settings<typeof OPTIONS>): Promise<DeploymentState> {
+  const { commands, segmentBytes, writtenBy, cache, limit } = settings;
+  mkdirSync(directory, { recursive: true });
+  if (readdirSync(directory).length > 0) throw new UsageError(`--directory: ${directory} has other contents`);
+  const state = { commands, segmentBytes, releases: Object.fromEntries(ACTORS.map((actor) => [actor, writtenBy])) };
+  const store = await cachedAgedStore({ commands, segmentBytes, writtenBy: writtenBy ?? settings.checkout }, cache);
+  const cluster = await cachedAgedCluster(store, settings, state, AbortSignal.timeout(Math.ceil(1000 * limit)));
+  copyFiles(cluster, join(directory, 'data'));
+  return state;
+}
+
+/** A task that fails or times out is reported with its figures so far, and does not prevent the next one. */
+async function measure(task: Task, deployment: Deployment, settings: Settings<typeof OPTIONS>): Promise<object> {
+  const ended = new AbortController();
+  const timer = setTimeout(() => ended.abort(`not finished after ${settings.limit} s`), 1000 * settings.limit);
+  deployment.signal = ended.signal;
+  const [marks, problems]: [Record<string, number>, string[]] = [{}, []];
+  let application: Application | undefined;
+  let begun = new Date();
+  const trial: Trial = {
+    deployment,
+    begin() {
+      deployment.note(`measuring ${task}`);
+      deployment.meter.reset();
+      begun = new Date();
+    },
+    mark(name) {
+      marks[name] = Date.now() - begun.getTime();
+    },
+    async serve() {
+      application = await Application.start(deployment);
+      await application.probe();
+      return application;
+    },
+  };
+  deployment.meter.reset();
+  await TASKS[task](trial).catch((error: unknown) => problems.push(messageOf(ended.signal.reason ?? error)));
+  trial.mark('wallMs');
+  const { cpuMs, processes } = deployment.meter.read();
+  clearTimeout(timer);
+  ended.abort();
+  await sleep(1000 * settings.seconds);
+  const commands = await application?.finish();
+  const [{ peakMiB }, stallMs] = [deployment.meter.read(), deployment.longestStallMs(begun)];
+  deployment.signal = AbortSignal.timeout(CHECK_LIMIT_MS);
+  problems.push(...((await application?.check().catch((error) => [`the check failed: ${messageOf(error)}`])) ?? []));
+  await application?.[Symbol.asyncDispose]();
+  if (problems.length > 0 || commands?.failed !== 0) process.exitCode = 1;
+  return { ...marks, cpuMs, ...commands, peakMiB, stallMs, problems, processes };
+}
