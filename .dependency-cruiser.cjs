@@ -55,7 +55,7 @@ const OWNERS = {
   'classic-level': 'src/storage',
   '@node-rs/crc32': 'src/storage',
   koffi: '(src/platform|src/node)',
-  snappy: 'src/stream',
+  snappy: '(src/stream|src/storage)',
   croner: 'src/stream',
   // Unlike the native decoder, it returns the intact start of a truncated block, which salvage needs.
   snappyjs: 'src/storage',

@@ -30,7 +30,7 @@ export interface Disk {
   openDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase>;
   /** Whether a database is empty or missing, judging by its files without opening it. */
   databaseIsEmpty(path: string): Promise<boolean>;
-  /** Prepares point reads of a closed database, if its files allow that. The reader holds no file open. */
+  /** Prepares reads of a closed database, if its files allow that. The reader holds no file open. */
   openReader?(path: string): Promise<DatabaseReader | undefined>;
   /**
    * Verifies a database's files without opening it. If it is open, a concurrent flush can cause a false positive, which
@@ -68,7 +68,10 @@ export interface DatabaseFault {
 }
 
 export interface DatabaseReader {
+  /** Part of the released types. The node uses `read`. */
   get(index: number): Promise<Uint8Array | undefined>;
+  /** @internal Like `DiskDatabase.read`, but also stops before corruption. The values may share a buffer. */
+  read?(from: number, to: number, maxBytes: number): Promise<Uint8Array[]>;
 }
 
 export interface FileOptions {

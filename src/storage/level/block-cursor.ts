@@ -5,8 +5,8 @@ import { FormatReader, lastIndexUpTo } from './format.js';
 const RECORD_KEY_BYTES = 16;
 const OPERATION_AT = 8;
 const PUT = 1;
-/** The longest key in these tables is the filter's name. */
-const KEY_BYTES_MAX = 256;
+/** The longest key in these tables is the filter's name. V8 allocates arrays of up to this size cheaply. */
+const KEY_BYTES_MAX = 64;
 
 /**
  * Iterates over the entries of an uncompressed table block, in key order, with the newest version of a key first.
@@ -31,7 +31,9 @@ export class BlockCursor {
   next(): boolean {
     const { reader } = this;
     if (reader.isAtEnd) return false;
-    const [shared, own, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
+    const shared = reader.varint();
+    const own = reader.varint();
+    const valueBytes = reader.varint();
     reader.copy(own, this.key, shared);
     this.keyBytes = shared + own;
     this.value = reader.take(valueBytes);

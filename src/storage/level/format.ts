@@ -10,11 +10,16 @@ export class FormatReader {
   }
 
   get isAtEnd(): boolean {
-    return this.at >= this.bytes.byteLength;
+    return this.at >= this.bytes.length;
   }
 
   /** Reads a varint: seven bits per byte, least significant first. */
   varint(): number {
+    const first = this.bytes[this.at] ?? 128;
+    if (first < 128) {
+      this.at++;
+      return first;
+    }
     let value = 0;
     for (let scale = 1; scale < 2 ** 63; scale *= 128) {
       const byte = this.bytes[this.at++];
@@ -30,9 +35,13 @@ export class FormatReader {
     return this.take(this.varint());
   }
 
+  rest(): Uint8Array {
+    return this.take(this.bytes.byteLength - this.at);
+  }
+
   take(length: number): Uint8Array {
     const taken = this.bytes.subarray(this.at, this.at + length);
-    if (taken.byteLength < length) throw new RangeError(`${length} bytes at ${this.at} reach past the end`);
+    if (taken.length < length) throw new RangeError(`${length} bytes at ${this.at} reach past the end`);
     this.at += length;
     return taken;
   }
@@ -41,7 +50,7 @@ export class FormatReader {
   copy(length: number, target: Uint8Array, offset: number): void {
     for (let copied = 0; copied < length; copied++) {
       const byte = this.bytes[this.at++];
-      if (byte === undefined || offset + copied >= target.byteLength)
+      if (byte === undefined || offset + copied >= target.length)
         throw new RangeError(`the length of ${length} bytes exceeds the limit`);
       target[offset + copied] = byte;
     }

@@ -171,8 +171,8 @@ interface DataBlock extends Block {
 const FOOTER_BYTES = 48;
 const MAGIC = 0xdb4775248b80fb57n;
 /** Each block is followed by its compression type (1 byte) and a checksum of both (4 bytes). */
-const TRAILER_BYTES = 5;
-const UNCOMPRESSED = 0;
+export const TRAILER_BYTES = 5;
+export const UNCOMPRESSED = 0;
 
 /**
  * Locates the data blocks through the table's index. Throws {@link CorruptTableError} if the footer, index or filter is
@@ -212,7 +212,7 @@ function parseIndexBlock(block: Uint8Array): IndexedBlock[] {
   return blocks;
 }
 
-export async function readVerifiedBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
+async function readVerifiedBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
   const read = await file.read(offset, bytes + TRAILER_BYTES);
   if (read === undefined || !hasValidChecksum(read, 0, bytes))
     throw new CorruptTableError(`the index block at ${offset} is corrupt`);
@@ -225,7 +225,7 @@ export async function readVerifiedBlock(file: TableFile, { offset, bytes }: Bloc
   }
 }
 
-function hasValidChecksum(content: Buffer, from: number, bytes: number): boolean {
+export function hasValidChecksum(content: Buffer, from: number, bytes: number): boolean {
   const end = from + bytes + 1;
   return maskedChecksum(content.subarray(from, end)) === content.readUInt32LE(end);
 }

@@ -1,24 +1,29 @@
 import { open } from 'node:fs/promises';
 import { firstWhere } from '../../base/index.js';
 import { type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
+import { openBlocks } from './adjacent-blocks.js';
 import { BlockCursor } from './block-cursor.js';
 import { type LiveTable, liveTables } from './manifest.js';
-import { dataBlocks, readVerifiedBlock, TableFile } from './table-check.js';
+import { dataBlocks, TableFile, TRAILER_BYTES } from './table-check.js';
 
-/** The blocks of a table: the last index in each, and each one's position and size. */
+/** The data blocks of a table, which are adjacent and start at offset 0. A table is smaller than 4 GiB. */
 interface TableLayout {
   readonly table: LiveTable;
-  readonly lasts: readonly number[];
-  readonly offsets: readonly number[];
-  readonly sizes: readonly number[];
+  /** The last index that each block may hold, relative to the table's first. */
+  readonly lasts: Uint32Array;
+  /** The offset after each block's trailer. */
+  readonly ends: Uint32Array;
 }
 
 /** LevelDB closes a block at 4 KiB, so a much larger one holds a single large record and is not worth keeping. */
-const KEPT_BLOCK_BYTES = 16 * 1024;
+const KEPT_BLOCK_BYTES = 8 * 1024;
+/** Blocks also hold keys, and their compression varies. Reading this much more usually saves a second read. */
+const READ_MARGIN = 1.125;
 
 /**
- * Reads single values from the tables of a closed database. Opening it in LevelDB would verify every block and rewrite
- * the manifest. Returns undefined if a value could also be in a write-ahead log or in a second table.
+ * Reads the tables of a closed database. Opening it in LevelDB would verify every block and rewrite the manifest, and
+ * each value would then cost a lookup and a buffer. Returns undefined if a value could also be in a write-ahead log or
+ * in a second table.
  */
 export async function openTableReader(path: string): Promise<DatabaseReader | undefined> {
   const tables = (await liveTables(path)).sort((left, right) => left.first - right.first);
@@ -27,13 +32,9 @@ export async function openTableReader(path: string): Promise<DatabaseReader | un
   const layouts: TableLayout[] = [];
   for (const table of tables) {
     const blocks = await withTable(table, (file) => dataBlocks(file, table));
-    const lasts = blocks.map(({ to }) => to);
-    layouts.push({
-      table,
-      lasts,
-      offsets: blocks.map(({ offset }) => offset),
-      sizes: blocks.map(({ bytes }) => bytes),
-    });
+    const lasts = new Uint32Array(blocks.map(({ to }) => to - table.first));
+    const ends = new Uint32Array(blocks.map(({ offset, bytes }) => offset + bytes + TRAILER_BYTES));
+    layouts.push({ table, lasts, ends });
   }
   return new TableReader(layouts);
 }
@@ -41,24 +42,48 @@ export async function openTableReader(path: string): Promise<DatabaseReader | un
 class TableReader implements DatabaseReader {
   private readonly layouts: readonly TableLayout[];
   /** Reads that follow links between small records, as those of erasures do, often stay within one block. */
-  private latest: { readonly layout: TableLayout; readonly at: number; readonly block: Uint8Array } | undefined;
+  private latest: { readonly layout: TableLayout; readonly at: number; readonly blocks: Buffer[] } | undefined;
+  /** The ratio of stored to decompressed bytes in the last read. */
+  private storedShare = 1;
 
   constructor(layouts: readonly TableLayout[]) {
     this.layouts = layouts;
   }
 
   async get(index: number): Promise<Uint8Array | undefined> {
-    const layout = this.layouts.find(({ table }) => index <= table.last);
-    if (layout === undefined) return undefined;
-    const at = firstWhere(layout.lasts, (last) => last >= index);
-    if (this.latest?.layout === layout && this.latest.at === at) return valueIn(this.latest.block, index);
-    const [offset, bytes] = [layout.offsets[at], layout.sizes[at]];
-    if (offset === undefined || bytes === undefined) return undefined;
-    const block = await pooledReads.run(() =>
-      withTable(layout.table, (file) => readVerifiedBlock(file, { offset, bytes })),
-    );
-    if (block.byteLength <= KEPT_BLOCK_BYTES) this.latest = { layout, at, block };
-    return valueIn(block, index);
+    return (await this.read(index, index, 1))[0];
+  }
+
+  async read(from: number, to: number, maxBytes: number): Promise<Uint8Array[]> {
+    const layout = this.layouts.find(({ table }) => from <= table.last);
+    if (layout === undefined) return [];
+    const blockOf = (index: number): number => firstWhere(layout.lasts, (last) => layout.table.first + last >= index);
+    const [first, last] = [blockOf(from), blockOf(Math.min(to, layout.table.last))];
+    const { latest } = this;
+    const isKept = latest?.layout === layout && latest.at === first && first === last;
+    const blocks = isKept ? latest.blocks : await this.readBlocks(layout, first, last, READ_MARGIN * maxBytes);
+    return valuesIn(blocks, from, to);
+  }
+
+  private async readBlocks(layout: TableLayout, first: number, last: number, maxBytes: number): Promise<Buffer[]> {
+    const { table, ends } = layout;
+    const start = ends[first - 1] ?? 0;
+    const sizes: number[] = [];
+    let bytes = 0;
+    for (const end of ends.subarray(first, last + 1)) {
+      sizes.push(end - start - bytes);
+      bytes = end - start;
+      if (bytes >= this.storedShare * maxBytes) break;
+    }
+    const blocks = await pooledReads.run(async () => {
+      const stored = await withTable(table, (file) => file.read(start, bytes));
+      return stored === undefined ? [] : await openBlocks(stored, sizes, maxBytes);
+    });
+    if (blocks.length === 0) return blocks;
+    const plainBytes = blocks.reduce((sum, block) => sum + block.byteLength, 0);
+    this.storedShare = ((ends[first + blocks.length - 1] ?? 0) - start) / plainBytes;
+    if (sizes.length === 1 && plainBytes <= KEPT_BLOCK_BYTES) this.latest = { layout, at: first, blocks };
+    return blocks;
   }
 }
 
@@ -71,8 +96,16 @@ async function withTable<Result>(table: LiveTable, read: (file: TableFile) => Pr
   }
 }
 
-function valueIn(block: Uint8Array, index: number): Uint8Array | undefined {
-  for (const entry = new BlockCursor(block); entry.next(); )
-    if (entry.index === index) return entry.isPut ? entry.value : undefined;
-  return undefined;
+/** Returns the newest version of each value, up to the first that is missing or deleted. */
+function valuesIn(blocks: readonly Uint8Array[], from: number, to: number): Uint8Array[] {
+  const values: Uint8Array[] = [];
+  for (const block of blocks)
+    for (const entry = new BlockCursor(block); entry.next(); ) {
+      const { index } = entry;
+      const next = from + values.length;
+      if (index < next) continue;
+      if (index > next || index > to || !entry.isPut) return values;
+      values.push(entry.value);
+    }
+  return values;
 }

@@ -24,7 +24,6 @@ import { removeDirectories } from '../disk/index.js';
 import {
   CorruptSegmentError,
   type DatabaseSettings,
-  POINT_READ_RECORDS,
   type PreparedSegment,
   prepareSegment,
   Segment,
@@ -249,7 +248,7 @@ export class SegmentedLog {
     return this.withRepair(async () => {
       this.requireHeld(from);
       const last = Math.min(to, this.tail.index);
-      const records: LogRecord[] = [];
+      let records: LogRecord[] = [];
       for (let bytes = 0, next = from; next <= last && bytes < maxBytes; ) {
         const segment = this.segments.containing(next);
         const part = await segment
@@ -257,10 +256,10 @@ export class SegmentedLog {
           .catch((error: unknown) => stopAtCorruption(records, error));
         const size = part.reduce((sum, record) => sum + record.bytes.byteLength, 0);
         if (part.length === 0 || (records.length > 0 && bytes + size > maxBytes)) break;
-        records.push(...part);
+        records = records.concat(part);
         bytes += size;
         next = logIndex(next + part.length);
-        if (last - from >= POINT_READ_RECORDS) this.warmAfter(segment, next);
+        if (next <= segment.tail.index) break;
       }
       return records;
     });
@@ -338,14 +337,6 @@ export class SegmentedLog {
     this.sequence++;
     this.prepared = prepareSegment(this.path, this.sequence, this.settings);
     this.prepared.catch(this.settings.onFailure);
-  }
-
-  /** Opens the next segment in advance once a reader has passed the middle of a sealed one. */
-  private warmAfter(segment: Segment, next: LogIndex): void {
-    const middle = (segment.before.index + segment.tail.index) / 2;
-    const following = next < middle || this.repairs.isClosed ? undefined : this.segments.following(segment);
-    // A read of that segment will hit the same failure and report it.
-    following?.warm().catch(() => undefined);
   }
 
   private requireHeld(index: LogIndex): void {

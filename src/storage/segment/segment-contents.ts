@@ -31,6 +31,8 @@ export interface ContentsSummary {
 
 /** The term of a record in the segment that starts after `before`. */
 export function termAt(index: number, before: LogTail, termStarts: readonly TermStart[]): Term {
+  const last = termStarts.at(-1);
+  if (last === undefined || last.index <= index) return (last ?? before).term;
   return (termStarts[firstWhere(termStarts, (start) => start.index > index) - 1] ?? before).term;
 }
 

@@ -77,6 +77,7 @@ export class SegmentDatabase implements Buffering {
   private readonly handle: PooledHandle<DiskDatabase>;
   private flushing: Promise<void> | undefined;
   private reader: Promise<DatabaseReader | undefined> | undefined;
+  private readonly peeks = new Set<Promise<unknown>>();
   private readonly cachedReader: Closeable = { inUse: false, close: async () => this.dropReader() };
 
   constructor(path: string, settings: DatabaseSettings, pinned: boolean) {
@@ -159,6 +160,7 @@ export class SegmentDatabase implements Buffering {
     this.retired = true;
     this.dropReader();
     await this.close();
+    if (this.peeks.size > 0) await Promise.all(this.peeks);
   }
 
   /** Waits for current users before closing. */
@@ -180,14 +182,19 @@ export class SegmentDatabase implements Buffering {
     }
   }
 
-  /** Reads one value without opening a closed database. Returns undefined if the caller must {@link use} it instead. */
-  async peek(index: number): Promise<Uint8Array | undefined> {
+  /** Reads values without opening a closed database. Returns none if the caller must {@link use} it instead. */
+  async peek(from: number, to: number, maxBytes: number): Promise<Uint8Array[]> {
     const { disk, tableReaders } = this.settings;
-    if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return undefined;
+    if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return [];
     this.reader ??= disk.openReader(this.path);
+    const { reader } = this;
     tableReaders.used(this.cachedReader);
     // Opening the database will hit the same failure and report it properly.
-    return await this.reader.then((reader) => reader?.get(index)).catch(() => undefined);
+    const peeking = reader.then((opened) => opened?.read?.(from, to, maxBytes)).catch(() => undefined);
+    this.peeks.add(peeking);
+    const values = await peeking;
+    this.peeks.delete(peeking);
+    return values ?? [];
   }
 
   /** Makes the next read of a sealed segment verify its files again, unless a reader is using it right now. */

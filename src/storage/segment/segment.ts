@@ -178,7 +178,7 @@ export class Segment {
       for (let bytes = 0, next = from; next <= to && bytes < maxBytes; ) {
         for (const value of await this.fetch(next, to, maxBytes - bytes)) {
           const record = this.verify(next, value, before);
-          bytes += value.byteLength;
+          bytes += value.length;
           if (bytes > maxBytes && records.length > 0) return records;
           records.push(record);
           before = tailAfter(record);
@@ -301,11 +301,6 @@ export class Segment {
     this.database.pin();
   }
 
-  /** Opens LevelDB before a reader needs it, because recovering a segment that was never read takes half a second. */
-  async warm(): Promise<void> {
-    await this.guard(() => this.database.use(async () => undefined));
-  }
-
   /**
    * Closes the segment permanently, before its directory is removed or when the log closes. Waits for current readers
    * and rejects new ones.
@@ -339,8 +334,9 @@ export class Segment {
   private async fetch(from: LogIndex, to: LogIndex, maxBytes: number): Promise<Uint8Array[]> {
     const firstHeld = this.held[0]?.index ?? Number.POSITIVE_INFINITY;
     if (from >= firstHeld) return this.held.slice(from - firstHeld, to - firstHeld + 1).map(({ bytes }) => bytes);
-    const peeked = to - from < POINT_READ_RECORDS ? await this.database.peek(from) : undefined;
-    if (peeked !== undefined) return [peeked];
+    // Do not await anything before using an open database, so that a removal waits for this read.
+    const peeked = this.database.isOpen ? [] : await this.database.peek(from, to, maxBytes);
+    if (peeked.length > 0) return peeked;
     const readTo = (last: LogIndex): Promise<Uint8Array[]> =>
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
     const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {
@@ -394,9 +390,6 @@ export class Segment {
     return new CorruptSegmentError(this, `group ${this.group}: record ${index} in ${this.directory}: ${what}`, cause);
   }
 }
-
-/** A read of up to this many records does not open a sealed segment's database. */
-export const POINT_READ_RECORDS = 4;
 
 function sealedOf({ tail, bytes, eventBytes, termStarts }: Sealed): Sealed {
   return { tail, bytes, eventBytes, termStarts };

@@ -74,13 +74,40 @@ test('a point read of a sealed segment does not open its database, and finds the
   assert.equal(opened.mock.callCount(), 0);
 });
 
+test('any range of a sealed segment is read from its tables, within the size limit', async (t) => {
+  const segment = await newSegment(t);
+  const chain = new RecordChain();
+  // Two tables, with compressed and uncompressed blocks, a very large block, and replaced and deleted records.
+  await segment.write(chain.tail, chain.addMany(40, { bytes: 300, fill: 65 }));
+  await segment.write(chain.tail, chain.addMany(20, { bytes: 700 }));
+  await segment.write(chain.tail, chain.addMany(1, { bytes: 400_000, fill: 66 }));
+  await segment.database.flush();
+  await segment.write(chain.tail, chain.addMany(60, { bytes: 900, fill: 67 }));
+  chain.truncate(80);
+  await segment.write(chain.tail, chain.addMany(20, { term: 2, bytes: 500 }));
+  await segment.seal();
+  await segment.settle();
+  const opened = t.mock.method(nodeDisk, 'openDatabase');
+  for (let from = 1; from <= 100; from += 3)
+    for (const to of [Math.min(100, from + 17), 100])
+      for (const maxBytes of [1, 9000, 1 << 20]) {
+        let left = maxBytes;
+        const expected = chain.records.slice(from - 1, to).filter(({ bytes }, at) => {
+          left -= bytes.byteLength;
+          return left >= 0 || at === 0;
+        });
+        assert.deepEqual(checksums(await segment.read(logIndex(from), logIndex(to), maxBytes)), checksums(expected));
+      }
+  assert.equal(opened.mock.callCount(), 0);
+});
+
 test('a sealed segment can be read again after it was closed', async (t) => {
   const segment = await newSegment(t);
   const chain = new RecordChain();
   await segment.write(EMPTY_LOG_TAIL, chain.addMany(5));
   await segment.seal();
   for (let round = 0; round < 3; round++) {
-    const [records] = await Promise.all([segment.read(logIndex(1), logIndex(5), 1 << 20), segment.warm()]);
+    const records = await segment.read(logIndex(1), logIndex(5), 1 << 20);
     assert.deepEqual(checksums(records), checksums(chain.records));
     await segment.settle();
   }
