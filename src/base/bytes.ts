@@ -23,6 +23,19 @@ export function readUint64(view: DataView, offset: number): number {
   return high === 0 ? low : low + high * TWO_POW_32;
 }
 
+/** Reads a little-endian uint32. For a few fields, this is cheaper than creating a DataView. */
+export function uint32At(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
+  return (low | ((bytes[at + 3] ?? 0) << 24)) >>> 0;
+}
+
+/** Like {@link readUint64}, without a DataView. */
+export function uint64At(bytes: Uint8Array, at: number): number {
+  const low = uint32At(bytes, at);
+  const high = uint32At(bytes, at + 4);
+  return high === 0 ? low : low + high * TWO_POW_32;
+}
+
 /** Encodes ASCII text, such as internal JSON of numbers and names, in code that has no `TextEncoder`. */
 export function asciiBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);

@@ -4,7 +4,8 @@ import {
   type Counter,
   counter,
   type LogIndex,
-  readUint64,
+  uint32At,
+  uint64At,
   viewOf,
   writeUint64,
 } from '../base/index.js';
@@ -99,51 +100,60 @@ export function writeBatchHeader(target: Uint8Array, offset: number, header: Bat
 }
 
 /** Returns undefined if there is no complete batch of a known format at `offset`. */
-export function readBatch(bytes: Uint8Array, offset: number, view = viewOf(bytes)): StoredBatch | undefined {
-  if (offset + BATCH_HEADER_BYTES > bytes.byteLength) return undefined;
-  if (view.getUint8(offset) !== BATCH_FORMAT) return undefined;
+export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | undefined {
+  if (offset + BATCH_HEADER_BYTES > bytes.length) return undefined;
+  if (bytes[offset] !== BATCH_FORMAT) return undefined;
   const header: BatchHeader = {
-    flags: view.getUint8(offset + 1),
-    actor: actorId(view.getUint16(offset + 2, true)),
-    count: view.getUint32(offset + 4, true),
-    baseCounter: counter(readUint64(view, offset + 8)),
-    timestampMs: readUint64(view, offset + 16),
-    producer: readUint64(view, offset + 24),
-    epoch: view.getUint32(offset + 32, true),
-    sequence: readUint64(view, offset + 36),
-    bodyLength: view.getUint32(offset + 44, true),
-    bodyChecksum: view.getUint32(offset + 48, true),
+    flags: bytes[offset + 1] ?? 0,
+    actor: actorId(uint32At(bytes, offset) >>> 16),
+    count: uint32At(bytes, offset + 4),
+    baseCounter: counter(uint64At(bytes, offset + 8)),
+    timestampMs: uint64At(bytes, offset + 16),
+    producer: uint64At(bytes, offset + 24),
+    epoch: uint32At(bytes, offset + 32),
+    sequence: uint64At(bytes, offset + 36),
+    bodyLength: uint32At(bytes, offset + 44),
+    bodyChecksum: uint32At(bytes, offset + 48),
   };
   const end = offset + BATCH_HEADER_BYTES + header.bodyLength;
-  if (end > bytes.byteLength) return undefined;
+  if (end > bytes.length) return undefined;
   return { header, body: bytes.subarray(offset + BATCH_HEADER_BYTES, end), bytes: bytes.subarray(offset, end) };
+}
+
+/** Returns the offset after the complete batches without events that start at `from`. */
+export function skipEmptyBatches(bytes: Uint8Array, from: number): number {
+  let offset = from;
+  while (offset < bytes.length && bytes[offset] === BATCH_FORMAT && uint32At(bytes, offset + 4) === 0) {
+    const end = offset + BATCH_HEADER_BYTES + uint32At(bytes, offset + 44);
+    if (end > bytes.length) break;
+    offset = end;
+  }
+  return offset;
 }
 
 /** The timestamp of the batch at the start of `bytes`. */
 export function timestampOfBatch(bytes: Uint8Array): number {
-  return readUint64(viewOf(bytes), 16);
+  return uint64At(bytes, 16);
 }
 
 /** Returns the offset in a record's payload of the batch that contains a counter, without decoding other batches. */
 export function offsetOfCounter(payload: Uint8Array, sought: number): number {
-  const view = viewOf(payload);
   let offset = 0;
-  while (offset + BATCH_HEADER_BYTES <= payload.byteLength) {
-    const count = view.getUint32(offset + 4, true);
-    if (count > 0 && sought < readUint64(view, offset + 8) + count) break;
-    offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);
+  while (offset + BATCH_HEADER_BYTES <= payload.length) {
+    const count = uint32At(payload, offset + 4);
+    if (count > 0 && sought < uint64At(payload, offset + 8) + count) break;
+    offset += BATCH_HEADER_BYTES + uint32At(payload, offset + 44);
   }
   return offset;
 }
 
 /** Returns the bodies of the consumer group progress batches in an events record. */
 export function progressIn(payload: Uint8Array): Uint8Array[] {
-  const view = viewOf(payload);
   const found: Uint8Array[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length; ) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
-    const end = bodyAt + view.getUint32(offset + 44, true);
-    if (view.getUint8(offset + 1) === PROGRESS_FLAG) found.push(payload.subarray(bodyAt, end));
+    const end = bodyAt + uint32At(payload, offset + 44);
+    if (payload[offset + 1] === PROGRESS_FLAG) found.push(payload.subarray(bodyAt, end));
     offset = end;
   }
   return found;

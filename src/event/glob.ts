@@ -87,9 +87,28 @@ function compileNow(pattern: string, field: string): Glob {
     // The common case of everything below a literal path, where only a leading dot can prevent a match.
     if (isAnythingBelow && prefix !== '')
       return (name) => name.startsWith(prefix) && !name.includes('/.', prefix.length - 1);
+    if (pattern.split('/').every((part) => part === '*' || isLiteralGlob(part))) return templateMatcher(pattern);
     const automaton = new GlobAutomaton(tokens);
     return (name) => name.startsWith(prefix) && automaton.matches(name);
   }
+}
+
+/** For a pattern whose only wildcards are stars that fill a component. It skips those instead of reading them. */
+function templateMatcher(pattern: string): (name: string) => boolean {
+  const [prefix = '', ...literals] = pattern.split('*');
+  const suffix = literals.at(-1) ?? '';
+  return (name) => {
+    if (!name.endsWith(suffix) || !name.startsWith(prefix)) return false;
+    let at = prefix.length;
+    for (const literal of literals) {
+      if (name.startsWith('.', at)) return false;
+      const slash = name.indexOf('/', at);
+      at = slash === -1 ? name.length : slash;
+      if (!name.startsWith(literal, at)) return false;
+      at += literal.length;
+    }
+    return at === name.length;
+  };
 }
 
 const ANYTHING_BELOW: readonly GlobToken[] = [{ kind: 'recursive' }, { kind: 'star' }];

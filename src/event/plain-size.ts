@@ -1,3 +1,4 @@
+import { uint32At } from '../base/index.js';
 import { BATCH_HEADER_BYTES, type BatchHeader, readBatch, type StoredBatch } from './batch-header.js';
 import { DIGESTS_FLAG, originalDigestsIn } from './erased.js';
 
@@ -74,9 +75,4 @@ function withOriginalDigests(headers: readonly BatchHeader[], payload: Uint8Arra
 function plainHeaderOf({ header, body }: StoredBatch): BatchHeader {
   if (!isCompressed(body)) return header;
   return { ...header, bodyLength: plainLengthOf(body), bodyChecksum: plainChecksumOf(body, header.bodyChecksum) };
-}
-
-function uint32At(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
-  return low + (bytes[at + 3] ?? 0) * 2 ** 24;
 }

@@ -64,7 +64,7 @@ export function importStepsIn(payload: Uint8Array): StoredStep[] | undefined {
   let steps: StoredStep[] | undefined;
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     if (payload[offset + 1] === IMPORT_FLAG) {
-      const { header, body } = present(readBatch(payload, offset, view), 'an import step is incomplete');
+      const { header, body } = present(readBatch(payload, offset), 'an import step is incomplete');
       steps ??= [];
       steps.push({ header, step: decodeContent<ImportStep>('an import step', body) });
     }

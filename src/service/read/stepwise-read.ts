@@ -3,7 +3,7 @@ import { advanced, FlotillaError, finish, type LogIndex, logIndex } from '../../
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
-import { type LogRecord, plainSizeOf } from '../../wire/index.js';
+import { type LogRecord, plainSizeOf, selectByNamespaces } from '../../wire/index.js';
 import type { LatestEvents } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
 import { keptFrom, lastCounterAt } from './read-position.js';
@@ -293,25 +293,33 @@ export class StepwiseRead {
       return await this.chunks.addSingly(backwards ? events.reverse() : events, true);
     }
     this.reader.hold(found.records.reduce((sum, record) => sum + plainSizeOf(record), 0));
-    for (const record of backwards ? found.records.toReversed() : found.records) await this.sendRecord(range, record);
+    await this.sendRecords(range, backwards ? found.records.toReversed() : found.records);
   }
 
-  private async sendRecord(range: ReadRange, record: LogRecord): Promise<void> {
-    if (this.chunks.isEmpty) this.at = record.index;
-    const batches = batchesIn(range, record);
-    if (this.plan.backwards) batches.reverse();
-    for (const batch of batches) {
-      if (this.chunks.isDone) return;
-      this.worked += BATCH_HEADER_BYTES + plainLengthOf(batch.body);
-      if (this.worked >= BYTES_AT_ONCE) {
-        this.worked = 0;
-        if (this.reader.isDue) await this.reader.next();
+  private async sendRecords(range: ReadRange, records: readonly LogRecord[]): Promise<void> {
+    const { chunks, reader } = this;
+    for (const record of records) {
+      if (chunks.isEmpty) this.at = record.index;
+      if (record.eventCount === 0) continue;
+      const batches = batchesIn(range, record);
+      if (this.plan.backwards) batches.reverse();
+      for (const batch of batches) {
+        if (chunks.isDone) return;
+        if (this.isPauseDue(batch)) await reader.next();
+        const selected =
+          selectByNamespaces(batch, range.filter, range.afterCounter, range.beforeCounter) ??
+          runSliced(reader, selecting(range, batch));
+        const pending = chunks.add(batch, selected instanceof Promise ? await selected : selected);
+        if (pending !== undefined) await pending;
       }
-      const selected = runSliced(this.reader, selecting(range, batch));
-      const selection = selected instanceof Promise ? await selected : selected;
-      const pending = this.chunks.add(batch, selection);
-      if (pending !== undefined) await pending;
     }
+  }
+
+  private isPauseDue(batch: StoredBatch): boolean {
+    this.worked += BATCH_HEADER_BYTES + plainLengthOf(batch.body);
+    if (this.worked < BYTES_AT_ONCE) return false;
+    this.worked = 0;
+    return this.reader.isDue;
   }
 }
 

@@ -304,7 +304,9 @@ export function dataColumnIn(body: Uint8Array): Buffer {
 export function namespacesIn(body: Uint8Array, limit: number = LIMITS.eventsPerBatch): string[] {
   const cursor = cursorAtNamespaces(body);
   const length = Math.min(limit, cursor.array('namespaces', LIMITS.eventsPerBatch));
-  return Array.from({ length }, () => cursor.text('namespaces'));
+  const names = new Array<string>(length);
+  for (let at = 0; at < length; at++) names[at] = cursor.text('namespaces');
+  return names;
 }
 
 /** Whether any event of a checked body has an empty namespace. Only the first columns are read. */

@@ -9,7 +9,7 @@ import {
   type StoredBatch,
 } from '../../event/index.js';
 import type { Filter } from '../filter/filter.js';
-import { type BodyReader, openingBody } from './batch-body.js';
+import { type BodyReader, namespacesIn, openingBody } from './batch-body.js';
 
 /** The latest time that a Date can represent. */
 export const LATEST_TIMESTAMP_MS = 8.64e15;
@@ -57,6 +57,39 @@ export function selectEvents(
   beforeCounter = Number.POSITIVE_INFINITY,
 ): Selection {
   return finish(selectingEvents(batch, filter, afterCounter, beforeCounter));
+}
+
+/** The largest batch whose namespaces are matched without a pause. */
+const SMALL_BATCH_EVENTS = 32;
+
+/**
+ * Selects all or none of a small batch from its namespaces, without decoding the other columns. Returns undefined if
+ * that does not decide it, and {@link selectingEvents} must.
+ */
+export function selectByNamespaces(
+  { header, body }: StoredBatch,
+  filter: Filter,
+  afterCounter: number,
+  beforeCounter: number,
+): 'all' | 'none' | undefined {
+  const { flags, baseCounter, count } = header;
+  if (flags !== 0 || count > SMALL_BATCH_EVENTS) return undefined;
+  let names: string[];
+  try {
+    names = namespacesIn(body);
+  } catch {
+    // Opening the batch reports the corruption.
+    return undefined;
+  }
+  let isWanted: boolean | undefined;
+  for (const name of names) {
+    const matches = name !== ERASED_NAMESPACE && filter.namespaces.matches(name);
+    if (isWanted === !matches) return undefined;
+    isWanted = matches;
+  }
+  if (isWanted === false) return 'none';
+  const isInRange = baseCounter > afterCounter && baseCounter + count <= beforeCounter;
+  return isWanted && isInRange && filter.items === undefined && filter.condition === undefined ? 'all' : undefined;
 }
 
 /** The number of namespaces to match between yields. The worst case takes a few milliseconds. */

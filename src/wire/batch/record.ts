@@ -7,9 +7,10 @@ import {
   type LogIndex,
   logIndex,
   present,
-  readUint64,
   type Term,
   term,
+  uint32At,
+  uint64At,
   VERSION_4,
   VERSION_5,
   VERSION_6,
@@ -17,7 +18,7 @@ import {
   viewOf,
   writeUint64,
 } from '../../base/index.js';
-import { readBatch, type StoredBatch, savedBytesIn } from '../../event/index.js';
+import { readBatch, type StoredBatch, savedBytesIn, skipEmptyBatches } from '../../event/index.js';
 import { type RecordKind, recordKindOf, traitsOf } from '../../machine/index.js';
 import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index.js';
 
@@ -143,7 +144,7 @@ export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payloa
   writeUint64(view, 40, timeMs);
   const payload = bytes.subarray(RECORD_HEADER_BYTES);
   fill?.(payload);
-  const checksum = checksumOf(bytes);
+  const checksum = checksumOf(bytes, payload);
   view.setUint32(CHECKSUM_OFFSET, checksum, true);
   return {
     kind: record.kind,
@@ -161,34 +162,33 @@ export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payloa
 
 /** Verifies and parses a record. Throws DATA_LOSS if it is corrupt, or UPGRADE_NEEDED if a newer version wrote it. */
 export function openRecord(bytes: Uint8Array): LogRecord {
-  const damaged = (what: string): FlotillaError => new FlotillaError('DATA_LOSS', `a log record is corrupt: ${what}`);
-  if (bytes.byteLength < RECORD_HEADER_BYTES) throw damaged(`${bytes.byteLength} bytes are too short for its envelope`);
-  const view = viewOf(bytes);
-  const checksum = view.getUint32(CHECKSUM_OFFSET, true);
-  const actual = checksumOf(bytes);
-  if (checksum !== actual) throw damaged(`checksum ${actual} instead of ${checksum}`);
-  const format = view.getUint8(0);
+  if (bytes.length < RECORD_HEADER_BYTES) throw corruptionError(`${bytes.length} bytes are too short for its envelope`);
+  const checksum = uint32At(bytes, CHECKSUM_OFFSET);
+  const content = bytes.subarray(RECORD_HEADER_BYTES);
+  const actual = checksumOf(bytes, content);
+  if (checksum !== actual) throw corruptionError(`checksum ${actual} instead of ${checksum}`);
+  const format = bytes[0];
   if (format !== RECORD_FORMAT && format !== PURGED_RECORD_FORMAT) throw newerVersionError(`format ${format}`);
-  const kind = recordKindOf(view.getUint8(1));
-  if (kind === undefined) throw newerVersionError(`kind ${view.getUint8(1)}`);
-  if (view.getUint32(4, true) !== bytes.byteLength - RECORD_HEADER_BYTES) throw damaged('its length is wrong');
+  const kind = recordKindOf(bytes[1] ?? 0);
+  if (kind === undefined) throw newerVersionError(`kind ${bytes[1]}`);
+  if (uint32At(bytes, 4) !== bytes.length - RECORD_HEADER_BYTES) throw corruptionError('its length is wrong');
   const record: LogRecord = {
     kind,
-    index: logIndex(readUint64(view, 8)),
-    term: term(readUint64(view, 16)),
-    firstCounter: counter(readUint64(view, 24)),
-    eventCount: view.getUint32(32, true),
-    previousChecksum: view.getUint32(36, true),
-    timeMs: readUint64(view, 40),
+    index: logIndex(uint64At(bytes, 8)),
+    term: term(uint64At(bytes, 16)),
+    firstCounter: counter(uint64At(bytes, 24)),
+    eventCount: uint32At(bytes, 32),
+    previousChecksum: uint32At(bytes, 36),
+    timeMs: uint64At(bytes, 40),
     checksum,
-    payload: bytes.subarray(RECORD_HEADER_BYTES),
+    payload: content,
     bytes,
   };
   if (format === RECORD_FORMAT) return record;
-  const end = bytes.byteLength - TRAILER_BYTES;
-  if (end < RECORD_HEADER_BYTES) throw damaged('its trailer is missing');
+  const end = bytes.length - TRAILER_BYTES;
+  if (end < RECORD_HEADER_BYTES) throw corruptionError('its trailer is missing');
   const payload = bytes.subarray(RECORD_HEADER_BYTES, end);
-  return { ...record, checksum: view.getUint32(end, true), payload, purgedBy: logIndex(readUint64(view, end + 4)) };
+  return { ...record, checksum: uint32At(bytes, end), payload, purgedBy: logIndex(uint64At(bytes, end + 4)) };
 }
 
 /** Replaces a record's payload, and keeps its place in the chain. */
@@ -232,6 +232,10 @@ export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord
  */
 const TIGHT_SHARE = 7 / 8;
 
+function corruptionError(what: string): FlotillaError {
+  return new FlotillaError('DATA_LOSS', `a log record is corrupt: ${what}`);
+}
+
 function newerVersionError(what: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
@@ -268,22 +272,26 @@ export function plainSizeOf({ kind, bytes, payload }: LogRecord): number {
 
 /** The batches of events in a record, in order. */
 export function batchesOf(record: LogRecord): StoredBatch[] {
-  return partsOf(record).filter(({ header }) => header.count > 0);
+  return splitPayload(record, false);
 }
 
 /** Like `batchesOf`, but includes batches without events, such as consumer group progress. */
 export function partsOf(record: LogRecord): StoredBatch[] {
-  assert(record.kind === 'events', `a ${record.kind} record has no batches`);
+  return splitPayload(record, true);
+}
+
+function splitPayload({ kind, index, payload }: LogRecord, includesEmpty: boolean): StoredBatch[] {
+  if (kind !== 'events') assert(false, `a ${kind} record has no batches`);
   const batches: StoredBatch[] = [];
-  const view = viewOf(record.payload);
-  for (let offset = 0; offset < record.payload.byteLength; ) {
-    const batch = readBatch(record.payload, offset, view);
+  for (let offset = 0; ; ) {
+    if (!includesEmpty) offset = skipEmptyBatches(payload, offset);
+    if (offset >= payload.length) return batches;
+    const batch = readBatch(payload, offset);
     if (batch === undefined)
-      throw new FlotillaError('DATA_LOSS', `record ${record.index} contains an invalid batch at byte ${offset}`);
+      throw new FlotillaError('DATA_LOSS', `record ${index} contains an invalid batch at byte ${offset}`);
     batches.push(batch);
-    offset += batch.bytes.byteLength;
+    offset += batch.bytes.length;
   }
-  return batches;
 }
 
 /** The content of a configuration record: the voters and learners, and the identity of each. */
@@ -315,8 +323,8 @@ export function entryInfoOf({ kind, index, term: inTerm, bytes, payload }: LogRe
   return { index, term: inTerm, bytes: byteLength, configuration: decodeMembership(payload) };
 }
 
-function checksumOf(bytes: Uint8Array): number {
-  return crc32(bytes.subarray(RECORD_HEADER_BYTES), crc32(bytes.subarray(0, CHECKSUM_OFFSET)));
+function checksumOf(bytes: Uint8Array, content = bytes.subarray(RECORD_HEADER_BYTES)): number {
+  return crc32(content, crc32(bytes.subarray(0, CHECKSUM_OFFSET)));
 }
 
 /** The starting point of a log or segment, as stored in the segment's header. */
