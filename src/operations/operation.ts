@@ -31,6 +31,11 @@ export interface Operation {
   readonly confirmsLeadership?: true;
   /** After an unknown outcome, a `read` or an `idempotent` call is retried and a `write` is not. */
   readonly effect: 'read' | 'idempotent' | 'write';
+  /**
+   * Required for a `read`. If false, a request with the same result costs at most twice as much on a store ten times as
+   * large, unless it must skip many events that no index can exclude, as for a `where` term.
+   */
+  readonly growsWithHistory?: boolean;
   /** The versioned features that a request can use. */
   readonly requires?: readonly Feature[];
   /** Records every call in the audit log. Otherwise only rejected callers are recorded. */

@@ -59,10 +59,11 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.queries, FEATURES.latest, FEATURES.occurrenceFilters],
   },
   /** A `read` whose request names a channel. */
-  readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read' },
+  readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read', growsWithHistory: false },
   findReceipt: {
     rpc: 'EventService/FindReceipt',
     relayName: 'events.findReceipt',
@@ -70,6 +71,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.idempotencyKeys],
   },
   getEvent: {
@@ -79,6 +81,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   trace: {
     rpc: 'TraceService/Trace',
@@ -87,6 +90,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   listNamespaces: {
     rpc: 'NamespaceService/ListNamespaces',
@@ -95,11 +99,18 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   writeStatusEvents: { relayName: 'status.write', permission: 'admin', runsOn: 'stream-leader', effect: 'write' },
   /** The calls inside `session`, `multiplex` and `multiplexProduce` are authorized individually. */
   session: { rpc: 'SessionService/Session', permission: 'any', runsOn: 'local', effect: 'write' },
-  multiplex: { rpc: 'MultiplexService/Multiplex', permission: 'any', runsOn: 'local', effect: 'read' },
+  multiplex: {
+    rpc: 'MultiplexService/Multiplex',
+    permission: 'any',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   multiplexProduce: { rpc: 'MultiplexService/MultiplexProduce', permission: 'any', runsOn: 'local', effect: 'write' },
 
   // Scheduled events
@@ -111,6 +122,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.scheduling, FEATURES.scheduleFilters],
   },
   getScheduled: {
@@ -121,6 +133,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.scheduleStates],
   },
   cancelScheduled: {
@@ -165,6 +178,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.recurring],
   },
   listRecurring: {
@@ -175,6 +189,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.recurring],
   },
   pauseRecurring: {
@@ -254,6 +269,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
   listGroups: {
     rpc: 'GroupService/ListGroups',
@@ -264,6 +280,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
   setGroup: {
     rpc: 'GroupService/SetGroup',
@@ -361,6 +378,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.jobs],
   },
   retryJobs: {
@@ -419,6 +437,7 @@ export const OPERATIONS = {
     group: 'group',
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   replayParked: {
     rpc: 'GroupService/ReplayParked',
@@ -452,6 +471,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.imports],
   },
   appendToImport: {
@@ -471,6 +491,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.imports],
   },
   deleteImport: {
@@ -492,6 +513,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.definitions],
   },
   recordDefinitions: {
@@ -520,6 +542,7 @@ export const OPERATIONS = {
     permission: 'read',
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   listChannels: {
     rpc: 'ChannelService/ListChannels',
@@ -527,6 +550,7 @@ export const OPERATIONS = {
     permission: 'read',
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   deleteChannel: {
     rpc: 'ChannelService/DeleteChannel',
@@ -555,6 +579,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
   listWebhooks: {
     rpc: 'WebhookService/ListWebhooks',
@@ -563,6 +588,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
   setWebhook: {
     rpc: 'WebhookService/SetWebhook',
@@ -626,6 +652,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
   findAccountWebhooks: {
     relayName: 'webhooks.ofAccount',
@@ -664,6 +691,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.projections],
   },
   listProjections: {
@@ -674,6 +702,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.projections],
   },
   resetProjection: {
@@ -790,6 +819,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.erasure],
   },
   exportErasures: {
@@ -799,6 +829,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.erasure],
   },
   /** The leader only names the replicas. The receiving node then asks each of them. */
@@ -809,9 +840,16 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.erasure],
   },
-  getReplicaPurge: { relayName: 'erasures.progress', permission: 'erase', runsOn: 'node', effect: 'read' },
+  getReplicaPurge: {
+    relayName: 'erasures.progress',
+    permission: 'erase',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
 
   // Streams
   createStream: {
@@ -822,13 +860,21 @@ export const OPERATIONS = {
     effect: 'write',
     audit: true,
   },
-  listStreams: { rpc: 'StreamService/ListStreams', permission: 'read', group: 'any', runsOn: 'local', effect: 'read' },
+  listStreams: {
+    rpc: 'StreamService/ListStreams',
+    permission: 'read',
+    group: 'any',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   getStream: {
     rpc: 'StreamService/GetStream',
     relayName: 'streams.show',
     permission: 'read',
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: false,
   },
   setStream: {
     rpc: 'StreamService/SetStream',
@@ -846,6 +892,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
     requires: [FEATURES.retentionPreview],
   },
   deleteStream: {
@@ -856,17 +903,42 @@ export const OPERATIONS = {
     effect: 'write',
     audit: true,
   },
-  findLeader: { relayName: 'streams.leader', permission: 'peer', runsOn: 'node', effect: 'read' },
-  getReplicaLag: { relayName: 'streams.replicas', permission: 'read', runsOn: 'stream-leader', effect: 'read' },
+  findLeader: {
+    relayName: 'streams.leader',
+    permission: 'peer',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getReplicaLag: {
+    relayName: 'streams.replicas',
+    permission: 'read',
+    runsOn: 'stream-leader',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   countVoters: {
     relayName: 'streams.countVoters',
     permission: 'manage',
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    growsWithHistory: false,
   },
-  awaitStream: { relayName: 'streams.takesEvents', permission: 'manage', runsOn: 'node', effect: 'read' },
-  awaitCatalogue: { relayName: 'streams.catchUp', permission: 'manage', runsOn: 'node', effect: 'read' },
+  awaitStream: {
+    relayName: 'streams.takesEvents',
+    permission: 'manage',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  awaitCatalogue: {
+    relayName: 'streams.catchUp',
+    permission: 'manage',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
 
   // Backups
   readLog: {
@@ -875,6 +947,7 @@ export const OPERATIONS = {
     permission: 'admin',
     runsOn: 'replica',
     effect: 'read',
+    growsWithHistory: true,
     audit: true,
   },
   readCatalogue: {
@@ -882,6 +955,7 @@ export const OPERATIONS = {
     permission: 'admin',
     runsOn: 'local',
     effect: 'read',
+    growsWithHistory: false,
     audit: true,
   },
   recordBackup: {
@@ -892,16 +966,46 @@ export const OPERATIONS = {
     effect: 'idempotent',
     audit: true,
   },
-  getBackupStatus: { rpc: 'BackupService/GetBackupStatus', permission: 'monitor', runsOn: 'local', effect: 'read' },
-  surveyBackup: { relayName: 'backups.survey', permission: 'monitor', runsOn: 'node', effect: 'read' },
-  readReplicaLog: { relayName: 'backups.readReplica', permission: 'admin', runsOn: 'node', effect: 'read' },
+  getBackupStatus: {
+    rpc: 'BackupService/GetBackupStatus',
+    permission: 'monitor',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  surveyBackup: {
+    relayName: 'backups.survey',
+    permission: 'monitor',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  readReplicaLog: {
+    relayName: 'backups.readReplica',
+    permission: 'admin',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: true,
+  },
   recordUpload: { relayName: 'backups.uploaded', permission: 'admin', runsOn: 'cluster-leader', effect: 'idempotent' },
   restoreLog: { rpc: 'BackupService/RestoreLog', permission: 'admin', runsOn: 'local', effect: 'write', audit: true },
   endRestore: { relayName: 'streams.endRestore', permission: 'admin', runsOn: 'cluster-leader', effect: 'write' },
 
   // Cluster
-  listMembers: { rpc: 'ClusterService/ListMembers', permission: 'any', runsOn: 'local', effect: 'read' },
-  getStatus: { rpc: 'ClusterService/GetStatus', permission: 'monitor', runsOn: 'local', effect: 'read' },
+  listMembers: {
+    rpc: 'ClusterService/ListMembers',
+    permission: 'any',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getStatus: {
+    rpc: 'ClusterService/GetStatus',
+    permission: 'monitor',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   formCluster: {
     rpc: 'ClusterService/FormCluster',
     permission: 'admin',
@@ -941,12 +1045,48 @@ export const OPERATIONS = {
     effect: 'write',
     audit: true,
   },
-  awaitDrain: { relayName: 'members.handedOver', permission: 'admin', runsOn: 'node', effect: 'read' },
-  checkRemoval: { relayName: 'members.hasLetGo', permission: 'admin', runsOn: 'node', effect: 'read' },
-  getActivity: { relayName: 'members.activity', permission: 'monitor', runsOn: 'node', effect: 'read' },
-  getDiskUsage: { relayName: 'members.diskUsage', permission: 'monitor', runsOn: 'node', effect: 'read' },
-  getDiagnostics: { rpc: 'DiagnosticsService/GetDiagnostics', permission: 'monitor', runsOn: 'local', effect: 'read' },
-  getNodeReport: { rpc: 'DiagnosticsService/GetNodeReport', permission: 'monitor', runsOn: 'local', effect: 'read' },
+  awaitDrain: {
+    relayName: 'members.handedOver',
+    permission: 'admin',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  checkRemoval: {
+    relayName: 'members.hasLetGo',
+    permission: 'admin',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getActivity: {
+    relayName: 'members.activity',
+    permission: 'monitor',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getDiskUsage: {
+    relayName: 'members.diskUsage',
+    permission: 'monitor',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getDiagnostics: {
+    rpc: 'DiagnosticsService/GetDiagnostics',
+    permission: 'monitor',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getNodeReport: {
+    rpc: 'DiagnosticsService/GetNodeReport',
+    permission: 'monitor',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
 
   // Access
   createApiKey: {
@@ -959,8 +1099,22 @@ export const OPERATIONS = {
     requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
-  listApiKeys: { rpc: 'AccessService/ListApiKeys', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
-  getApiKey: { rpc: 'AccessService/GetApiKey', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
+  listApiKeys: {
+    rpc: 'AccessService/ListApiKeys',
+    permission: 'admin',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+    audit: true,
+  },
+  getApiKey: {
+    rpc: 'AccessService/GetApiKey',
+    permission: 'admin',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+    audit: true,
+  },
   rotateApiKey: {
     rpc: 'AccessService/RotateApiKey',
     relayName: 'access.rotateApiKey',
@@ -990,8 +1144,22 @@ export const OPERATIONS = {
     requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
-  listUsers: { rpc: 'AccessService/ListUsers', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
-  getUser: { rpc: 'AccessService/GetUser', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
+  listUsers: {
+    rpc: 'AccessService/ListUsers',
+    permission: 'admin',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+    audit: true,
+  },
+  getUser: {
+    rpc: 'AccessService/GetUser',
+    permission: 'admin',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+    audit: true,
+  },
   setPassword: {
     rpc: 'AccessService/SetPassword',
     relayName: 'access.setPassword',
@@ -1029,12 +1197,24 @@ export const OPERATIONS = {
   },
 
   // Peers
-  introduce: { rpc: 'PeerService/Introduce', permission: 'peer', runsOn: 'local', effect: 'read' },
+  introduce: {
+    rpc: 'PeerService/Introduce',
+    permission: 'peer',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   join: { rpc: 'PeerService/Join', permission: 'peer', runsOn: 'local', effect: 'write' },
   deliver: { rpc: 'PeerService/Deliver', permission: 'peer', runsOn: 'local', effect: 'write' },
   forward: { rpc: 'PeerService/Forward', permission: 'peer', runsOn: 'local', effect: 'write' },
   relay: { rpc: 'PeerService/Relay', permission: 'peer', runsOn: 'local', effect: 'write' },
-  fetchRecords: { rpc: 'PeerService/FetchRecords', permission: 'peer', runsOn: 'local', effect: 'read' },
+  fetchRecords: {
+    rpc: 'PeerService/FetchRecords',
+    permission: 'peer',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
 } as const satisfies Record<string, Operation>;
 
 const BY_RPC = new Map(Object.values<Operation>(OPERATIONS).map((operation) => [operation.rpc, operation]));
