@@ -6,6 +6,6 @@ export { CoalescedTask } from './coalesced-task.js';
 export { systemLoop } from './event-loop.js';
 export { Semaphore } from './semaphore.js';
 export { SerialQueue } from './serial-queue.js';
-export { runSliced, TimeSlicer, type TimeSlices } from './time-slicer.js';
+export { runSliced, TimeSlicer, type TimeSlices, type Waiter } from './time-slicer.js';
 export { WeightedSemaphore } from './weighted-semaphore.js';
 export { withTimeout } from './with-timeout.js';

@@ -2,8 +2,19 @@ import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.js
 import { type EventLoop, systemLoop } from './event-loop.js';
 import { IterationBudget } from './iteration-budget.js';
 
+/** How work waits for something that can take minutes, such as the build of an index. */
+export interface Waiter {
+  /** @internal Aborted when the caller has gone. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * @internal Absent for background work, which waits as long as necessary. A request waits only `briefly`. With
+   * `forward`, it does not wait at all if another node can serve it.
+   */
+  readonly patience?: 'briefly' | 'forward' | undefined;
+}
+
 /** Cooperative time slicing, which limits the share of the event loop that reads can use. */
-export interface TimeSlices {
+export interface TimeSlices extends Waiter {
   /** Whether the time slice is used up. If so, await {@link next} before continuing. */
   readonly isDue: boolean;
   /** Resolves when the next time slice starts. */

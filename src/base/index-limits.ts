@@ -20,9 +20,19 @@ export const INDEX_LIMITS = {
   indexOpenFiles: 128,
   /** Background indexing starts when this many bytes of a log are not indexed. */
   indexSmallBytes: 256 * KiB,
-  /** A query waits for an index that is at most this many events behind. Otherwise it scans the unindexed range. */
+  /** A replica lacks its index if that is behind by this many events, records of events, or bytes. */
   indexWaitEvents: 256 * 1024,
+  indexWaitRecords: 32 * 1024,
   indexWaitBytes: 64 * MiB,
+  /** A request waits for a build that is expected to end within this time. Otherwise it is rejected. */
+  indexWaitMs: 5000,
+  /** The requests that may wait for one index. */
+  indexWaiters: 4096,
+  /** A query scans up to this much of the log instead of waiting for the index. */
+  indexScanRecords: 128,
+  indexScanBytes: 4 * MiB,
+  /** The lookups of keys and conditions that may scan at once on a node, while indexes cannot be written. */
+  indexFallbackScans: 2,
   /**
    * The leader delays writes while the log is this many bytes ahead of the index, or while the index has more than
    * `indexRuns` runs.

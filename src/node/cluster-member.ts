@@ -22,6 +22,7 @@ import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { retentionHold } from './backup/retention-hold.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
+import { indexBuilds } from './index-builds.js';
 import { KnownCluster, removedInstances, storedState } from './known-cluster.js';
 import type { NodeParts } from './node-parts.js';
 import {
@@ -189,6 +190,9 @@ export class ClusterMember {
       ...this.ignoredPeers,
       ...this.quarantined.warnings,
       ...this.leaderlessStreams,
+      ...indexBuilds(this.replication)
+        .slice(0, LIMITS.streamsInWarning)
+        .map(({ report }) => report),
       ...(this.quarantineMonitor?.warnings ?? []),
     ];
   }

@@ -65,10 +65,10 @@ export function observeStream(
   return {
     removed: (events) => metrics.eventsRemoved.inc(events),
     index: {
-      building: (remainingEvents) =>
+      building: (remainingEvents, progress) =>
         logger.info(
-          { group, remainingEvents },
-          remainingEvents > 0 ? 'building the index; reads scan the remaining events' : 'the index has caught up',
+          { group, remainingEvents, progress },
+          remainingEvents > 0 ? 'building the index' : 'the index has caught up',
         ),
       discarded: (reason) => {
         metrics.indexRebuilds.inc();

@@ -83,7 +83,7 @@ export class Members {
     const isReady = (actor: ActorId): boolean => {
       const progress = core.progressOf(actor);
       if (progress === undefined || !voters.includes(actor)) return false;
-      const wouldHandBack = progress.diskPressure !== 'ok' && core.diskPressure === 'ok';
+      const wouldHandBack = progress.diskPressure !== 'ok' && core.isFitToLead;
       return core.isUpToDate(actor) && progress.confirmedRound > 0 && !wouldHandBack;
     };
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));

@@ -384,6 +384,12 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     inbox.post(() => core.diskPressureChanged(level, clock.nowMs()));
   }
 
+  /** @internal While set, this replica leads only if no other is fit to. */
+  avoidLeading(avoids: boolean): void {
+    const { core, clock, inbox } = this.parts;
+    inbox.post(() => core.avoidLeading(avoids, clock.nowMs()));
+  }
+
   /** Called after clocks were compared. A leader that was waiting for that can now assign timestamps. */
   onClocks(): void {
     if (this.core.role !== 'leader') return;

@@ -308,6 +308,20 @@ export class RaftCore {
     server.diskPressure = level;
   }
 
+  /** @internal */
+  get isFitToLead(): boolean {
+    return this.server.isFitToLead;
+  }
+
+  /** @internal While set, this server leads only if no other is fit to. Wakes the leader, which must learn of it. */
+  avoidLeading(avoids: boolean, nowMs: number): void {
+    this.observe(nowMs);
+    const { server, leading } = this;
+    server.avoidsLeading = avoids;
+    if (leading === undefined) expectLeader(server);
+    else wakeLeader(server, leading);
+  }
+
   /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */
   eventRejection(): EventRejection | undefined {
     return eventRejection(this.server);

@@ -19,11 +19,15 @@ import { bestSuccessor, startTransfer } from './transfer.js';
  *
  * A follower reports its pressure in every heartbeat response. The leader does not resend a rejected entry until the
  * follower's disk recovers, and accepts no events that a majority would reject.
+ *
+ * A server that avoids leading for another reason, such as a missing index, also reports `low`, which the leaders of
+ * all releases respect. It transfers leadership in the same way, but keeps accepting events.
  */
 
 /** Returns the disk pressure field for this server's heartbeat responses. */
-export function reportedPressure({ diskPressure }: ServerState): Pick<HeartbeatResult, 'diskPressure'> {
-  return diskPressure === 'ok' ? {} : { diskPressure };
+export function reportedPressure({ diskPressure, avoidsLeading }: ServerState): Pick<HeartbeatResult, 'diskPressure'> {
+  if (diskPressure !== 'ok') return { diskPressure };
+  return avoidsLeading ? { diskPressure: 'low' } : {};
 }
 
 // Follower
@@ -61,7 +65,7 @@ export function recordPressure(progress: Progress, { diskPressure, round }: Hear
  */
 export function yieldUnderPressure(server: ServerState, role: LeaderRole): boolean {
   if (role.transfer !== undefined) return true;
-  if (server.diskPressure === 'ok') return false;
+  if (server.isFitToLead) return false;
   // The successor must have reported `ok` in this term, or two servers under pressure could trade leadership forever.
   const successor = bestSuccessor(
     server,

@@ -30,7 +30,7 @@ export function lacksCommit(server: ServerState, progress: Progress): boolean {
  */
 export function heartbeatsCoveredUntilMs(server: ServerState, role: LeaderRole): number {
   const { heartbeatIntervalMs, electionTimeoutMs } = server.settings;
-  if (server.diskPressure !== 'ok' || isSparse(server) || wasSparse(server, role)) return 0;
+  if (!server.isFitToLead || isSparse(server) || wasSparse(server, role)) return 0;
   // Reads wait for a lost round until it is repeated.
   if (role.confirmed.round < role.round && role.readRound === undefined) return 0;
   let sentMs = Number.POSITIVE_INFINITY;

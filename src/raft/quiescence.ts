@@ -121,8 +121,8 @@ export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = fal
 function isIdle(server: ServerState, role: LeaderRole): boolean {
   const { settings, log, commitIndex, configuration, durability } = server;
   if (settings.quiescence !== true || role.transfer !== undefined) return false;
-  // Stay awake, because heartbeat responses show when a follower has enough disk space to take over.
-  if (server.diskPressure !== 'ok') return false;
+  // Stay awake, because heartbeat responses show when a follower can take over.
+  if (!server.isFitToLead) return false;
   if (commitIndex < role.noopIndex || commitIndex !== log.lastIndex || durability.durableIndex !== log.lastIndex)
     return false;
   // Stay awake during a membership change: a learner is waiting for promotion, and a leader that is not a voter is

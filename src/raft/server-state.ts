@@ -161,6 +161,8 @@ export class ServerState {
   role: Role;
   /** This server's disk pressure, as reported by the driver. */
   diskPressure: DiskPressure;
+  /** Whether this server would serve requests badly as the leader. See disk-pressure.ts. */
+  avoidsLeading = false;
   commitIndex: LogIndex;
   /** The highest index known to match the log of this term's leader. */
   matchedIndex: LogIndex;
@@ -311,6 +313,11 @@ export class ServerState {
   send(to: ActorId, message: Message): void {
     const outbound = this.durability.hold({ to, message });
     if (outbound !== undefined) this.output.messages.push(outbound);
+  }
+
+  /** Whether this server keeps leadership even if another could take over. */
+  get isFitToLead(): boolean {
+    return this.diskPressure === 'ok' && !this.avoidsLeading;
   }
 
   /** Whether a leader was heard from so recently that an election would be disruptive (sections 4.2.3 and 9.6). */

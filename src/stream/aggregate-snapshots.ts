@@ -70,7 +70,7 @@ export class AggregateSnapshots {
     // A read that includes events after a discard must also observe that discard.
     await group.state.reached(through);
     const snapshot = await retryIfOvertaken(group, async () => {
-      const found = await this.index.query(through, (view) => {
+      const found = await this.index.queryAvailable(through, (view) => {
         const { index, firstCounter } = firstOf(group);
         const from = Math.max(index + 1, this.generation);
         return view.newestSnapshot(key, { from, to: through }, firstCounter);

@@ -22,7 +22,7 @@ import {
   queriedFieldsOf,
 } from '../wire/index.js';
 import type { ErasedKeys } from './erasure/erased-keys.js';
-import { type EventIndex, Search } from './event-index/index.js';
+import { type EventIndex, FORWARDABLE, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
 import { firstOf, lostEventError, retryIfOvertaken, type StreamGroup } from './stream-group.js';
@@ -131,7 +131,8 @@ export class ConditionLookup {
    * previous lookup. A follower skips the lookup, because it forwards the append.
    */
   lookUp(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
-    return retryIfOvertaken(this.options.group, () => this.search(conditions, before));
+    const { group, index } = this.options;
+    return index.limitScans(() => retryIfOvertaken(group, () => this.search(conditions, before)));
   }
 
   private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
@@ -175,7 +176,8 @@ export class ConditionLookup {
     const start = afterCounter === 0 ? undefined : await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
     const withAddedTags = condition.items?.some(({ tags }) => tags.length > 0);
-    const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, slices, withAddedTags });
+    const options = { backwards: true, afterCounter, limit: 1, slices, withAddedTags, waiter: FORWARDABLE };
+    const search = new Search(index, condition, options);
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);
       const event = await runSliced(slices, newestIn(found, condition));

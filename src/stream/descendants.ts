@@ -31,7 +31,7 @@ export async function* descendantsOf(
   const descent = new DescendantSearch(id, maxDepth, within);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
-    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, slices));
+    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, slices), slices);
     // The index drops removed records silently, so fall back to the log, which reports them.
     const isAnswered = indexed !== undefined && next > log.begin.index;
     if (!isAnswered) descent.rollBack();

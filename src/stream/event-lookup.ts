@@ -71,7 +71,9 @@ export class EventLookup {
     if (known !== undefined) return known;
     const cached = this.cached(sought);
     const isCheap = cached !== undefined && cached.eventCount <= DECODED_EVENTS;
-    const found = isCheap ? undefined : await this.index.query(this.group.commitIndex, (view) => view.event(sought));
+    const found = isCheap
+      ? undefined
+      : await this.index.queryAvailable(this.group.commitIndex, (view) => view.event(sought));
     const indexed =
       found !== undefined && found.index <= this.group.commitIndex && !this.isRemoved(sought) ? found : undefined;
     if (indexed?.copy !== undefined) return indexed.copy === 'erased' ? undefined : eventOfRow(indexed.copy);
@@ -86,7 +88,7 @@ export class EventLookup {
     const { group, index } = this;
     // Use the index only if it is already open. An unfiltered read calls this for its first and last event, and should
     // neither open the index nor wait for it.
-    const page = index.isOpen ? await index.query(0, (view) => view.locate(sought)) : undefined;
+    const page = index.isOpen ? await index.queryAvailable(0, (view) => view.locate(sought)) : undefined;
     if (page !== undefined && page.index <= group.commitIndex)
       return { id: { counter: sought, actor: page.actor }, index: page.index };
     return locateIn(await this.read(sought, page?.index), sought);

@@ -19,7 +19,7 @@ export type { Erasure } from './erasure/erasure.js';
 export { copiedEvent, ErasureMatcher, selectsOccurrences } from './erasure/matcher.js';
 export { asRestored, countBlanks, findingBlanks, purgeRecord, purgingRecord } from './erasure/purged-record.js';
 export type { PurgeProgress } from './erasure/purger.js';
-export type { Search } from './event-index/index.js';
+export { FORWARDABLE, IndexNotReady, needsIndex, type Search } from './event-index/index.js';
 export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
 export { onlyNames } from './namespace-search.js';

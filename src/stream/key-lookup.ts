@@ -13,7 +13,7 @@ import {
   type PackedBody,
 } from '../wire/index.js';
 import { deadLettersIn } from './event-checks.js';
-import type { EventIndex } from './event-index/index.js';
+import { type EventIndex, FORWARDABLE, type IndexView } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
 export interface KeyLookupOptions {
@@ -100,7 +100,7 @@ export class KeyLookup {
   /** Returns the use of the first hash that has one. Even without an index, it reads each record at most once. */
   private search(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
     const { group, index } = this.options;
-    return retryIfOvertaken(group, async () => {
+    const search = async (): Promise<KeyUse | undefined> => {
       const { keys } = group.state.machine;
       const uses = hashes.map((hash) => keys?.get(hash));
       const from = firstOf(group).index + 1;
@@ -108,11 +108,11 @@ export class KeyLookup {
       for (const [position, hash] of hashes.entries()) {
         if (uses[position] === undefined && from <= to) {
           // The scan starts at the record that the index has found, or else after the last record that it covers.
-          const found = await index.query(to, async (view) => {
+          const startIn = async (view: IndexView): Promise<number> => {
             const { tail } = view;
             return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
-          });
-          const start = Math.max(from, found ?? 0);
+          };
+          const start = Math.max(from, (await index.query(to, startIn, FORWARDABLE)) ?? 0);
           for await (const [matched, use] of this.scan(hashes, logIndex(start), logIndex(to))) {
             uses[matched] ??= use;
             if (matched === position) break;
@@ -122,7 +122,8 @@ export class KeyLookup {
         if (uses[position] !== undefined) return uses[position];
       }
       return undefined;
-    });
+    };
+    return index.limitScans(() => retryIfOvertaken(group, search));
   }
 
   /** Yields each use of these hashes, with the position of its hash. */

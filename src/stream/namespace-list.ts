@@ -49,7 +49,7 @@ export async function* listNamespaces(
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
     new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, slices });
-  const covered = (await index.query(to, (view) => view.tail.index)) ?? 0;
+  const covered = (await index.query(to, (view) => view.tail.index, slices)) ?? 0;
   const indexed = {
     from: await firstWhole({ first, index }, logIndex(from)),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
@@ -76,7 +76,7 @@ async function* indexedPages(
   for (let listed = 0, skipped = 0; ; ) {
     const missing = expected ? expected + LOOKAHEAD - listed : 0;
     page.limit = missing > 0 ? Math.min(missing, LIMITS.listedNamespaces) : LIMITS.listedNamespaces;
-    const counted = await index.query(span.to, (view) => view.countNamespaces(page, span, first.firstCounter));
+    const counted = await index.query(span.to, (view) => view.countNamespaces(page, span, first.firstCounter), slices);
     if (counted === undefined || span.from <= index.log.begin.index) break;
     if (counted.rows.length > 0) yield counted.rows;
     if (counted.through === undefined) return;

@@ -62,7 +62,14 @@ import { Eraser } from './erasure/eraser.js';
 import { HiddenEvents } from './erasure/hidden-events.js';
 import { Purger } from './erasure/purger.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
-import { EventIndex, type IndexFormat, loadRows, Search, type SearchOptions } from './event-index/index.js';
+import {
+  EventIndex,
+  type IndexFormat,
+  IndexNotReady,
+  loadRows,
+  Search,
+  type SearchOptions,
+} from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { KeyLookup } from './key-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
@@ -331,13 +338,13 @@ export class Stream {
       const missing = missingFeature(this.options.activeVersion, sent, batch);
       const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
       const body = check?.body ?? sent;
-      const claim = key && (await this.keys.claim(key, sent));
-      if (conditions.length > 0) {
-        const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
-        guard = recent ?? (await this.conditions.lookUp(conditions, guard));
-      }
-      const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
       try {
+        const claim = key && (await this.keys.claim(key, sent));
+        if (conditions.length > 0) {
+          const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
+          guard = recent ?? (await this.conditions.lookUp(conditions, guard));
+        }
+        const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
         const proposed = propose(
           appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
         );
@@ -345,7 +352,9 @@ export class Stream {
         return await proposed;
       } catch (error) {
         const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
-        if (!isOutdated || tries === LIMITS.appendTries) throw error;
+        // Leadership moved during a lookup, so the next attempt forwards the batch.
+        const hasYielded = error instanceof IndexNotReady && error.forwardTo !== undefined;
+        if (!(isOutdated || hasYielded) || tries === LIMITS.appendTries) throw error;
       }
     }
   }
@@ -435,7 +444,7 @@ export class Stream {
     const after = Math.max(afterCounter, firstCounter - 1);
     const linkIndex = this.index.links.lastIndex;
     const terms = { from: index + 1, to: through, firstCounter, afterCounter: after, maxBytes, linkIndex };
-    const rows = await this.index.query(Math.max(through, linkIndex), (view) => loadRows(view, query, terms));
+    const rows = await this.index.queryAvailable(Math.max(through, linkIndex), (view) => loadRows(view, query, terms));
     // The index drops removed records silently, so discard the result if retention advanced during the load.
     return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
   }

@@ -3,6 +3,7 @@ import type { BackupAgent, NodeReport } from '../../service/index.js';
 import { SyncProbe } from '../../storage/index.js';
 import { describeLost, type Stream } from '../../stream/index.js';
 import { SUPPORTED_VERSIONS } from '../../wire/index.js';
+import { indexBuilds } from '../index-builds.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
@@ -111,14 +112,15 @@ function* checkMember(member: ClusterMember, path: string): Generator<Finding> {
     yield { check: 'quarantine', severity: 'warning', evidence, command: shellCommand`du -sh ${path}/damaged-*` };
 }
 
-function* checkIndexes({ replication: { cluster, streams } }: ClusterMember): Generator<Finding> {
-  for (const { name, group } of cluster.state.streams) {
-    const index = streams.get(group)?.index;
-    if (index?.isFarBehind !== true) continue;
-    const lag = `the index of stream "${name}" lacks ${index.lagEvents} events`;
-    const evidence = `${lag}, so queries and conditions scan the log`;
-    yield { check: 'index', severity: 'warning', stream: name, evidence, command: 'flotilla doctor' };
-  }
+function* checkIndexes({ replication }: ClusterMember): Generator<Finding> {
+  for (const { stream, isServed, report } of indexBuilds(replication))
+    yield {
+      check: 'index',
+      severity: isServed ? 'warning' : 'failure',
+      stream,
+      evidence: report,
+      command: 'flotilla doctor',
+    };
 }
 
 async function checkStreams(

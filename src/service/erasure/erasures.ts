@@ -12,7 +12,7 @@ import {
 import { deletedGroups } from '../../cluster/index.js';
 import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { Erasure, Stream } from '../../stream/index.js';
+import { type Erasure, FORWARDABLE, type Stream } from '../../stream/index.js';
 import {
   compileErasureSelector,
   ERASURE_CHECKS,
@@ -215,6 +215,7 @@ async function erase({ stream, caller }: StreamContext, request: EraseRequest): 
     throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
   requireIncarnation(stream, incarnation);
   const account = caller.principal;
+  await stream.index.admit(FORWARDABLE);
   if (request.dryRun !== true) return toProto(await stream.eraser.erase({ selector, account, reason, maxEvents }));
   const counts = await stream.eraser.count(selector);
   requireAtMost(maxEvents, counts.events);

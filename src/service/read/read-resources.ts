@@ -65,6 +65,8 @@ export class ReadResources {
 /** Tracks the node resources that one read uses. The read is cancelled when `signal` is aborted. */
 export class Reader implements TimeSlices {
   readonly signal: AbortSignal;
+  /** @internal */
+  patience: TimeSlices['patience'] = 'briefly';
   private readonly readResources: ReadResources;
   /** This reader's share of the memory budget for records. */
   private heldBytes = 0;

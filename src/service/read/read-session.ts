@@ -1,5 +1,6 @@
 import { FlotillaError, type LogIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
+import { IndexNotReady, needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
 import type { SnapshotAccess } from '../derived/snapshot-access.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
@@ -33,6 +34,7 @@ export class ReadSession {
 
   async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
     const { plan, stream, reader, sink } = this.parts;
+    reader.patience = 'forward';
     if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
@@ -45,6 +47,7 @@ export class ReadSession {
     const found = snapshot?.found;
     const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index, reader);
     const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
+    if (!stream.index.isOpen || stream.index.isBuilding) await this.awaitIndex(range);
     const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
     const started: { -readonly [Field in keyof ReadStarted]: ReadStarted[Field] } = {
       kind: 'started',
@@ -56,6 +59,8 @@ export class ReadSession {
     if (erasureGeneration !== undefined) started.erasureGeneration = erasureGeneration;
     if (snapshot !== undefined) started.snapshot = snapshot;
     if (targets !== undefined) started.targets = targets;
+    // A read cannot be forwarded after its first response, and a tail has no deadline.
+    reader.patience = plan.tail ? undefined : 'briefly';
     const sending = sink.send(started);
     if (sending !== undefined) {
       // No budget accounts for the rows, so they must not wait for a slow reader.
@@ -71,6 +76,16 @@ export class ReadSession {
       const isRemoved = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
       throw isRemoved ? await removed(stream, 'the next event') : error;
     }
+  }
+
+  private async awaitIndex({ first, last }: ReadRange): Promise<void> {
+    const { plan, stream, reader } = this.parts;
+    const { index } = stream;
+    if (index.isShort({ from: first, to: last }) || (plan.latest === undefined && !needsIndex(plan.filter))) return;
+    await index.admit(reader, last)?.catch((error: unknown) => {
+      // A tail that no other node can serve starts anyway, and its first step waits.
+      if (!(plan.tail && error instanceof IndexNotReady && error.forwardTo === undefined)) throw error;
+    });
   }
 
   /** Asks a majority for the end of the stream. That is usually the local end, so a load can start meanwhile. */

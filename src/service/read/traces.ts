@@ -49,6 +49,7 @@ export class TraceUseCases {
       const reader = new Reader(readResources, signal);
       const { index: through } = await committedEnd(stream);
       const event = await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
+      if (request.up !== true) await stream.index.admit({ patience: 'forward', signal });
       const trace = { event, maxDepth, stream, reader, scope };
       const pages = request.up === true ? upwards(trace) : downwards(trace, through);
       const parts = asOneList(limited(pages, limit), readResources, signal);

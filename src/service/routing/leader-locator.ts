@@ -2,12 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Caller } from '../../base/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
+import { IndexNotReady } from '../../stream/index.js';
 import { findStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
 import type { RelayedCalls } from './relayed-calls.js';
 
 const LEADER = OPERATIONS.findLeader.relayName;
 
-/** Forwards a call to the stream's leader if this node has no replica. */
+/** Forwards a call to the stream's leader if this node has no replica, or lacks its index. */
 export class LeaderLocator {
   private readonly calls: RelayedCalls;
   /** Cached only briefly, because this node is not notified of leader changes. */
@@ -22,8 +23,8 @@ export class LeaderLocator {
   }
 
   /**
-   * Runs `here`. If that fails because this node has no replica, calls `there` to forward the request. A call is
-   * forwarded at most once.
+   * Runs `here`. If that fails because this node has no replica or index, calls `remote` to forward the request. A
+   * call is forwarded at most once.
    */
   async run<Result>(
     caller: Caller,
@@ -33,7 +34,9 @@ export class LeaderLocator {
     try {
       return await here();
     } catch (error) {
-      if (!(error instanceof NoLocalReplicaError) || caller.via !== undefined) throw error;
+      if (caller.via !== undefined) throw error;
+      if (error instanceof IndexNotReady && error.forwardTo !== undefined) return await remote(error.forwardTo);
+      if (!(error instanceof NoLocalReplicaError)) throw error;
       return await this.atLeader(caller, error, remote);
     }
   }

@@ -156,6 +156,7 @@ export class StreamUseCases {
       // Catch up with a majority first, because a lagging replica could list namespaces that other replicas have
       // removed.
       await committedEnd(stream);
+      await stream.index.admit({ patience: 'forward', signal });
       await readResources.lists.take(1, signal);
       try {
         const rows = stream.namespaces({ namespaces, after, expected: limit }, new Reader(readResources, signal));

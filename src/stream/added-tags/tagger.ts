@@ -4,7 +4,7 @@ import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf
 import { linkCommand } from '../../machine/stream/index.js';
 import { plainSizeOf } from '../../wire/index.js';
 import type { Eraser } from '../erasure/eraser.js';
-import type { EventIndex } from '../event-index/index.js';
+import { type EventIndex, FORWARDABLE } from '../event-index/index.js';
 import { firstOf, lostEventError, type StreamGroup } from '../stream-group.js';
 import { eventsAt } from './events-at.js';
 import { encodeLinks, type Links } from './links.js';
@@ -53,6 +53,7 @@ export class Tagger {
 
   private async run(additions: readonly TagAddition[]): Promise<TagCounts> {
     const { group, index, slices } = this.options;
+    await index.admit(FORWARDABLE);
     await group.confirmReadIndex();
     const wanted = this.byCounter(additions);
     const { firstCounter } = firstOf(group);

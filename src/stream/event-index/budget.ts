@@ -7,6 +7,8 @@ import { BlockQueues } from './block-cache.js';
 export interface BudgetUser {
   /** The memory that {@link shrink} would free. */
   readonly freeableBytes: number;
+  /** @internal Whether it cannot write, and so cannot free its memory. */
+  readonly hasFailed: boolean;
   shrink(): void;
   /** Called every `LIMITS.indexTickMs`. */
   tick(): void;
@@ -22,6 +24,8 @@ export class IndexBudget {
   /** Large merges and purges. They can take minutes, during which new runs must still be merged. */
   readonly rewrites = new Semaphore(1);
   readonly blocks = new BlockQueues();
+  /** @internal The lookups that are scanning a log because its index cannot be written. */
+  fallbackScans = 0;
   private readonly clock: Clock;
   /** The size of each user's memory tables. */
   private readonly users = new Map<BudgetUser, number>();
@@ -40,6 +44,11 @@ export class IndexBudget {
   /** If true, no memory table may grow. */
   get isExhausted(): boolean {
     return this.tableBytes >= LIMITS.indexTablesBytes;
+  }
+
+  /** @internal Whether the memory stays exhausted until a failed write succeeds. */
+  get isStuck(): boolean {
+    return this.isExhausted && [...this.users.keys()].some(({ hasFailed }) => hasFailed);
   }
 
   /** Registers a user, or updates the size of its memory tables. */

@@ -1,4 +1,4 @@
-import { runSliced } from '../../async/index.js';
+import { runSliced, type Waiter } from '../../async/index.js';
 import { FlotillaError, finish, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog, Timer } from '../../raft-group/index.js';
@@ -6,17 +6,22 @@ import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../..
 import type { CountedLog } from '../added-tags/events-at.js';
 import { LinkReader } from '../added-tags/link-reader.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
+import { BuildProgress } from './build-progress.js';
 import { IndexFault, type IndexFolder, type IndexReader, type Purge } from './folder.js';
 import { findIndexFault } from './index-check.js';
 import { IndexTree, type Rewrite } from './index-tree.js';
 import { IndexView } from './index-view.js';
+import { IndexNotReady, IndexWaits, type Leadership } from './index-waits.js';
 import { type LinkedEvents, readLinked } from './link-keys.js';
 import { plainBytesOf } from './merge-policy.js';
 import type { IndexFormat } from './posting.js';
+import type { Span } from './posting.js';
 import type { Run } from './run.js';
 
 /** The parts of a stream's Raft group that its index uses. */
-export interface IndexedLog extends CountedLog {
+export interface IndexedLog extends CountedLog, Leadership {
+  /** @internal See `RaftGroup.avoidLeading`. */
+  avoidLeading(avoids: boolean): void;
   readonly incarnation: string;
   readonly storedBytes: number;
   /** The erased events that the index may still hold. */
@@ -37,8 +42,8 @@ export interface IndexedLog extends CountedLog {
 }
 
 export interface IndexObserver {
-  /** Called periodically while the index is far behind the log, and with 0 when it has caught up. */
-  building(remainingEvents: number): void;
+  /** Called periodically during a build, and with 0 when it has caught up. */
+  building(remainingEvents: number, progress?: string): void;
   /** Called when the index is corrupt and will be rebuilt. */
   discarded(reason: string): void;
   /** Called when the index temporarily cannot be updated. */
@@ -96,7 +101,11 @@ export class EventIndex implements BudgetUser {
   private usedMs = 0;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
   private pauseReason = '';
-  private reportedMs: number | undefined;
+  /** Why the last attempt to update the index failed. Unlike a pause, it lasts until an attempt succeeds. */
+  private failure: string | undefined;
+  private build: BuildProgress | undefined;
+  private readonly waits: IndexWaits;
+  private reportedMs = 0;
   private isStopped = false;
 
   constructor(options: EventIndexOptions) {
@@ -104,6 +113,7 @@ export class EventIndex implements BudgetUser {
     this.options = options;
     this.log = log;
     this.links = new LinkReader(log);
+    this.waits = new IndexWaits(this, log, options.clock);
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
     this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
@@ -119,11 +129,16 @@ export class EventIndex implements BudgetUser {
     return !this.isPaused && !this.tasks.has('discard') && !this.isFarBehind;
   }
 
-  /** The number of applied events and links that an open index does not cover yet. */
+  /** The number of applied events and links that the index does not cover yet, or 0 if it is idle and closed. */
   get lagEvents(): number {
-    if (this.tree === undefined) return 0;
-    const { index, nextCounter } = this.tree.tail;
+    if (this.tree === undefined && this.build === undefined && !this.hasFailed) return 0;
+    const { index, nextCounter } = this.tree?.tail ?? this.log.begin;
     return this.eventsFrom(Math.max(this.log.begin.nextCounter, nextCounter)) + this.links.countAfter(index);
+  }
+
+  /** The last record up to which queries can use the index. */
+  private get indexedThrough(): number {
+    return (this.tree?.tail ?? this.log.begin).index;
   }
 
   private eventsFrom(first: number): number {
@@ -131,12 +146,59 @@ export class EventIndex implements BudgetUser {
     return ancestry.count(first, nextCounter - 1);
   }
 
-  /** Whether the index is being built, or has been paused for a long time. Queries then scan the uncovered range. */
+  /** Whether the index needs more than a few seconds to catch up. */
   get isFarBehind(): boolean {
+    return this.isBuilding || this.lagsBy(1);
+  }
+
+  private lagsBy(share: number): boolean {
     const { lagEvents, log } = this;
     if (lagEvents === 0) return false;
-    const eventBytes = log.storedBytes / this.eventsFrom(log.begin.nextCounter);
-    return lagEvents > LIMITS.indexWaitEvents || lagEvents * eventBytes > LIMITS.indexWaitBytes;
+    const records = Math.min(lagEvents, log.state.appliedIndex - this.indexedThrough);
+    const bytes = (lagEvents * log.storedBytes) / this.eventsFrom(log.begin.nextCounter);
+    const { indexWaitEvents, indexWaitRecords, indexWaitBytes } = LIMITS;
+    return Math.max(lagEvents / indexWaitEvents, records / indexWaitRecords, bytes / indexWaitBytes) > share;
+  }
+
+  /** @internal Whether this replica lacks its index, and leaves leadership and indexed reads to others. */
+  get isBuilding(): boolean {
+    return this.build !== undefined;
+  }
+
+  /** @internal */
+  get hasFailed(): boolean {
+    return this.failure !== undefined;
+  }
+
+  /** @internal Describes the build for errors, logs and health checks. */
+  get progress(): string {
+    const { build, lagEvents, failure } = this;
+    return build?.describe(lagEvents, this.options.clock.nowMs(), failure) ?? `${lagEvents} events left`;
+  }
+
+  /** @internal */
+  buildTimes(through: number): { ageMs: number; leftMs: number | undefined } | undefined {
+    const { build, indexedThrough, log } = this;
+    const nowMs = this.options.clock.nowMs();
+    const share = (through - indexedThrough) / Math.max(1, log.state.appliedIndex - indexedThrough);
+    return build && { ageMs: nowMs - build.startedMs, leftMs: build.durationMs(share * this.lagEvents, nowMs) };
+  }
+
+  /** @internal Whether these records are so few that every request may scan them. */
+  isShort({ from, to }: Span): boolean {
+    const { storedBytes, commitIndex, begin } = this.log;
+    const bytes = ((to - from) * storedBytes) / Math.max(1, commitIndex - begin.index);
+    return to - from < LIMITS.indexScanRecords && bytes < LIMITS.indexScanBytes;
+  }
+
+  /** @internal */
+  mustWait(through: number): boolean {
+    return !this.isShort({ from: this.indexedThrough + 1, to: through }) && !this.isStalled;
+  }
+
+  /** Whether waiting is pointless, so that queries must scan the log. */
+  private get isStalled(): boolean {
+    return this.isStopped || this.hasFailed || this.options.budget.isStuck;
   }
 
   /** Whether writes outpace the index, so that new writes must {@link throttle}. */
@@ -168,18 +230,56 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
-   * Runs a query, after indexing the applied records up to `through` unless that would take too long. The caller must
-   * scan the log after `view.tail`, or the whole log if the result is undefined. The query may run more than once.
+   * Waits for a build, before a request has any effect or response. Returns undefined if there is none. Rejects with
+   * {@link IndexNotReady} if the leader should serve the request, or if the wait would be long.
+   * @internal
+   */
+  admit(waiter: Waiter, through: number = this.log.state.appliedIndex): Promise<void> | undefined {
+    const target = Math.min(through, this.log.state.appliedIndex);
+    const wait = (): Promise<void> | undefined => (this.isBuilding ? this.waits.until(target, waiter) : undefined);
+    return !this.isOpen && this.canUpdate ? this.update().then(wait) : wait();
+  }
+
+  /**
+   * Runs a lookup that has no reader's budget. If it may have to scan a long log, only a few run at once.
+   * @internal
+   */
+  limitScans<Result>(lookUp: () => Promise<Result>): Promise<Result> {
+    const { budget } = this.options;
+    if (!this.isBuilding || !this.isStalled) return lookUp();
+    if (budget.fallbackScans >= LIMITS.indexFallbackScans) return Promise.reject(new IndexNotReady(this.progress));
+    budget.fallbackScans++;
+    return lookUp().finally(() => budget.fallbackScans--);
+  }
+
+  /** @internal Like {@link query}, but never waits for a build. Use it if the log can answer cheaply too. */
+  queryAvailable<Result>(
+    through: number,
+    run: (view: IndexView) => Result | Promise<Result>,
+  ): Promise<Result | undefined> {
+    return this.query(through, run, NO_WAIT);
+  }
+
+  /**
+   * Runs a query once the applied records up to `through` are indexed. It runs earlier if few are missing or the index
+   * cannot be written, so the caller must scan the log after `view.tail`, or the whole log if the result is undefined.
+   * The query may run more than once. If `waiter` is a request, this can reject like {@link admit}.
    */
   async query<Result>(
     through: number,
     run: (view: IndexView) => Result | Promise<Result>,
+    waiter: Waiter = BACKGROUND,
   ): Promise<Result | undefined> {
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
       this.usedMs = this.options.clock.nowMs();
       if (this.tree !== undefined && this.tree.tail.index < target) this.catchUp(this.tree);
       while ((this.tree?.tail.index ?? -1) < target && !this.isFarBehind && this.canUpdate) await this.update();
+      if (waiter !== NO_WAIT && this.mustWait(target)) {
+        this.startDueTasks();
+        await this.waits.until(target, waiter);
+        continue;
+      }
       const { tree } = this;
       if (tree === undefined) return undefined;
       // Get the redaction before reading, because a purge can finish while unpurged runs are being read.
@@ -197,7 +297,7 @@ export class EventIndex implements BudgetUser {
         if (tree !== this.tree || version !== tree.version) continue;
         if (!(error instanceof IndexFault)) throw error;
         if (error.kind === 'corrupt') this.fail(error);
-        return undefined;
+        if (waiter === NO_WAIT || !this.mustWait(target)) return undefined;
       }
     }
   }
@@ -281,7 +381,7 @@ export class EventIndex implements BudgetUser {
     pace.bytes = 0;
     this.due.compact ||= pace.quietTicks === QUIET_TICKS;
     this.startDueTasks();
-    this.reportProgress();
+    this.trackBuild();
     const { tree } = this;
     if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
     if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs) return;
@@ -297,6 +397,7 @@ export class EventIndex implements BudgetUser {
   stop(): void {
     this.isStopped = true;
     this.timer?.cancel();
+    this.waits.check();
     this.close();
     this.options.budget.leave(this);
   }
@@ -377,6 +478,7 @@ export class EventIndex implements BudgetUser {
       this.tasks.delete(task);
       this.merging.delete(task);
       if (this.isStopped) return;
+      if (task === 'update' || task === 'flush') this.trackBuild();
       if (task === 'flush' || task === 'purge') this.due.compact = true;
       this.onChanged();
     };
@@ -392,6 +494,7 @@ export class EventIndex implements BudgetUser {
   private onChanged(): void {
     this.options.budget.use(this, this.tree?.tableBytes ?? 0);
     this.options.budget.relieve();
+    this.waits.check();
     this.startDueTasks();
   }
 
@@ -437,7 +540,8 @@ export class EventIndex implements BudgetUser {
     this.tree = tree;
     this.due.compact = true;
     if (!this.isBehind) this.debtBytes = 0;
-    this.reportProgress();
+    this.failure = undefined;
+    if (this.isFarBehind) this.startBuild();
   }
 
   private async extend(tree: IndexTree): Promise<void> {
@@ -449,6 +553,7 @@ export class EventIndex implements BudgetUser {
     const link = linkAt === 0 ? records[0] : undefined;
     const linked = link && (await readLinked(log, link, budget.slices));
     await runSliced(budget.slices, this.adding(tree, linkAt === -1 ? records : records.slice(0, linkAt || 1), linked));
+    if (tree.frozen === undefined) this.failure = undefined;
     if (!this.isBehind) this.debtBytes = 0;
   }
 
@@ -456,6 +561,7 @@ export class EventIndex implements BudgetUser {
     for (const record of records) {
       const tableBytes = active.memoryBytes;
       yield* active.adding(record, linked);
+      this.build?.add(record.kind === 'events' ? record.eventCount : 0);
       const bytes = plainSizeOf(record);
       this.debtBytes = Math.max(0, this.debtBytes - bytes);
       // An event with tags is copied several times, so it causes more merging than its size in the log suggests.
@@ -522,6 +628,7 @@ export class EventIndex implements BudgetUser {
     if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
       this.pauseReason = error.message;
+      if (this.rebuilds >= REBUILDS_AWAITED) this.failure = error.message;
       // Pause longer after each rebuild, because a failing disk may corrupt every one of them.
       this.pausedUntilMs = clock.nowMs() + Math.min(REBUILD_PAUSE_MS_MAX, this.rebuilds++ * LIMITS.indexRetryMs);
       this.discard();
@@ -542,6 +649,7 @@ export class EventIndex implements BudgetUser {
     const { clock, observer } = this.options;
     if (clock.nowMs() > this.pausedUntilMs + LIMITS.indexIdleMs) observer?.paused(message);
     this.pauseReason = message;
+    this.failure = message;
     this.pausedUntilMs = clock.nowMs() + LIMITS.indexRetryMs;
   }
 
@@ -549,6 +657,7 @@ export class EventIndex implements BudgetUser {
   private discard(): void {
     const { indexFolder } = this.options.stored;
     this.discards++;
+    this.build &&= new BuildProgress(this.options.clock.nowMs());
     const running = [...this.tasks.values()];
     const remove = async (): Promise<void> => {
       await Promise.all(running);
@@ -565,13 +674,34 @@ export class EventIndex implements BudgetUser {
     this.due.flush = false;
   }
 
+  private startBuild(): void {
+    if (this.build !== undefined) return;
+    this.build = new BuildProgress(this.options.clock.nowMs());
+    this.log.avoidLeading(true);
+    this.reportProgress();
+  }
+
+  private trackBuild(): void {
+    const { log, clock, observer } = this.options;
+    if (!this.isBehind && this.tree?.frozen === undefined) this.failure = undefined;
+    if (this.build === undefined) {
+      // If writes outrun the leader's index, they would outrun its successor's too. It throttles them instead.
+      if ((log.leader !== log.self || this.isStalled) && this.isFarBehind) this.startBuild();
+    } else if (this.isNearlyCurrent) {
+      this.build = undefined;
+      log.avoidLeading(false);
+      observer?.building(0);
+    } else if (clock.nowMs() - this.reportedMs >= PROGRESS_MS) this.reportProgress();
+  }
+
+  /** The margin below {@link isFarBehind} keeps leadership from moving back and forth. */
+  private get isNearlyCurrent(): boolean {
+    return this.isOpen && !this.lagsBy(1 / 16);
+  }
+
   private reportProgress(): void {
-    const { clock, observer } = this.options;
-    const { reportedMs, isFarBehind } = this;
-    if (this.tree === undefined) return;
-    if (reportedMs === undefined ? !isFarBehind : isFarBehind && clock.nowMs() - reportedMs < PROGRESS_MS) return;
-    this.reportedMs = isFarBehind ? clock.nowMs() : undefined;
-    observer?.building(isFarBehind ? this.lagEvents : 0);
+    this.reportedMs = this.options.clock.nowMs();
+    this.options.observer?.building(Math.max(1, this.lagEvents), this.progress);
   }
 }
 
@@ -579,6 +709,10 @@ function purgeDelayed(reason: string): FlotillaError {
   return new FlotillaError('NOT_READY', `cannot purge the index yet: ${reason}`);
 }
 
+const BACKGROUND: Waiter = {};
+const NO_WAIT: Waiter = {};
+/** After this many rebuilds, the pause before the next is so long that queries scan instead of waiting. */
+const REBUILDS_AWAITED = 2;
 const CATCH_UP_BYTES = 8 * 1024;
 const ERASURE_PAUSE_MS = 100;
 const QUIET_TICKS = 2;

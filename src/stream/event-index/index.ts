@@ -12,8 +12,9 @@ export {
 } from './folder.js';
 export { findIndexFault } from './index-check.js';
 export type { IndexView } from './index-view.js';
+export { FORWARDABLE, IndexNotReady } from './index-waits.js';
 export { loadRows } from './load.js';
 export { mergeRuns } from './merge.js';
 export { FORMS, type IndexFormat, type Span } from './posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
-export { Search, type SearchOptions } from './search.js';
+export { needsIndex, Search, type SearchOptions } from './search.js';

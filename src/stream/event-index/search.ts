@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
+import { runSliced, type TimeSlices, type Waiter } from '../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
 import { type Event, matchesQuery, type NamespaceFilter, type Query, readBatch } from '../../event/index.js';
 import { type EventRow, eventOfRow, type LogRecord, namespacesIn, plainSizeOf } from '../../wire/index.js';
@@ -19,6 +19,8 @@ export interface SearchOptions {
   /** The caller expects to stop after about this many events. */
   readonly limit?: number;
   readonly slices?: TimeSlices;
+  /** @internal Default: `slices`. */
+  readonly waiter?: Waiter;
   /** @internal Whether the tags that were added before the search started count. */
   readonly withAddedTags?: boolean | undefined;
 }
@@ -65,6 +67,9 @@ export class Search {
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
+  private readonly waiter: Waiter;
+  /** The end of the log when the search began. Scanning later records costs no more than appending them did. */
+  private readonly startIndex: number;
   /** The last link record that the search must observe, or 0. */
   private readonly linkIndex: number;
   /** A step stops looking up ids once it has found this many events. */
@@ -74,6 +79,8 @@ export class Search {
     const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, slices = UNSLICED } = options;
     this.index = index;
     this.selected = selected;
+    this.startIndex = index.log.commitIndex;
+    this.waiter = options.waiter ?? slices;
     this.wanted = Math.max(1, limit);
     this.linkIndex = options.withAddedTags ? index.links.lastIndex : 0;
     this.query = { plan: planOf(selected), backwards, afterCounter, slices, withLinks: this.linkIndex > 0 };
@@ -90,15 +97,22 @@ export class Search {
     const { index } = this;
     const span = { from, to: Math.min(to, index.log.commitIndex) };
     const scans = this.scanBudget > 0 || (this.isFollowing && span.to - from < FOLLOWED_RECORDS);
-    const step = scans
-      ? undefined
-      : await index.query(Math.max(span.to, this.linkIndex), (view) => this.step(view, span));
+    const step = scans ? undefined : await this.queryIndex(span);
     // The index drops removed records silently, so fall back to the log, which reports them.
     const valid = from > index.log.begin.index ? step : undefined;
     const found = valid === undefined || valid.kind === 'log' ? await this.scan(valid ?? span) : valid;
     this.isFollowing = !this.query.backwards && found.through === span.to;
     if (this.isFollowing) this.forget();
     return found;
+  }
+
+  private queryIndex(span: Span): Promise<LogMatches | LogRead | undefined> {
+    const { index } = this;
+    const through = Math.max(span.to, this.linkIndex);
+    const step = (view: IndexView): Promise<LogMatches | LogRead | undefined> => this.step(view, span);
+    const mayScan =
+      this.query.plan.isWide || index.isShort({ from: span.from, to: Math.min(span.to, this.startIndex) });
+    return mayScan ? index.queryAvailable(through, step) : index.query(through, step, this.waiter);
   }
 
   /** Frees the postings that were collected for later steps. */
@@ -198,6 +212,11 @@ export class Search {
     if (!events) return { kind: 'records', records, through };
     return { kind: 'events', events, bytes: records.reduce((sum, record) => sum + plainSizeOf(record), 0), through };
   }
+}
+
+/** Whether a search of a long span waits for a missing index. Other searches cost no more without it. */
+export function needsIndex(query: Query): boolean {
+  return !planOf(query).isWide;
 }
 
 function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {

@@ -146,6 +146,9 @@ export class PendingEvents {
       const isStored = (each: number): boolean => each >= firstCounter && each < this.nextCounter;
       return await (view?.schedulePage(scan, query, isStored) ?? schedulePage([await scan(0)], query, isStored));
     };
-    return await retryIfOvertaken(group, async () => (await index.query(this.through, run)) ?? (await run()));
+    return await retryIfOvertaken(
+      group,
+      async () => (await index.query(this.through, run, this.slices)) ?? (await run()),
+    );
   }
 }

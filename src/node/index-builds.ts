@@ -1,0 +1,22 @@
+import type { Replication } from '../cluster/index.js';
+
+export interface IndexBuild {
+  readonly stream: string;
+  /** False on the leader, which would have transferred leadership if another replica had the index. */
+  readonly isServed: boolean;
+  /** One sentence for an operator. */
+  readonly report: string;
+}
+
+/** Lists the replicas on this node that lack their index. */
+export function indexBuilds({ cluster, streams }: Replication): IndexBuild[] {
+  return cluster.state.streams.flatMap(({ name, group }) => {
+    const replica = streams.get(group);
+    if (replica?.index.isBuilding !== true) return [];
+    const { progress, hasFailed } = replica.index;
+    const isServed = replica.group.role !== 'leader';
+    const alone = hasFailed ? 'scan the log' : 'wait or fail with NOT_READY';
+    const effect = `requests that need it ${isServed ? 'go to the leader' : alone}`;
+    return { stream: name, isServed, report: `the index of stream "${name}" is being built (${progress}); ${effect}` };
+  });
+}

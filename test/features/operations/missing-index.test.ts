@@ -1,0 +1,174 @@
+import assert from 'node:assert/strict';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { EventIndex, IndexFault } from '../../../src/stream/event-index/index.js';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { until } from '../../support/until.js';
+
+const ORDERS = 60;
+const PROGRESS = /index .*is being built \(\d+% done, \d+ events/;
+const SMALL_LIMITS = {
+  indexSmallBytes: 256,
+  indexWaitRecords: 20,
+  indexScanRecords: 8,
+  indexWaitMs: 100,
+  leaderReturnMs: 0,
+  leaderReturnCheckMs: 20,
+};
+
+/** Lets a build add its first records, and holds it until its node is released. */
+function holdBuilds(context: TestContext, cluster: Cluster) {
+  const before = { ...LIMITS };
+  Object.assign(LIMITS, SMALL_LIMITS);
+  const held = new Map<number, 'first' | 'held' | 'failing'>();
+  context.after(() => {
+    Object.assign(LIMITS, before);
+    held.clear();
+  });
+  const { extend } = EventIndex.prototype;
+  context.mock.method(EventIndex.prototype, 'extend', async function (this: EventIndex, tree: unknown) {
+    const { self, state } = this.log;
+    if (state.appliedIndex >= ORDERS) {
+      await until('the build is released', () => held.get(self) !== 'held');
+      if (held.get(self) === 'failing') throw new IndexFault('unavailable', 'the disk is nearly full');
+      if (held.has(self)) held.set(self, 'held');
+    }
+    await extend.call(this, tree);
+  });
+  return {
+    async restartWithoutIndex(nodes: readonly ClusterNode[]): Promise<void> {
+      await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
+      for (const node of nodes) {
+        for (const group of node.storedGroups())
+          rmSync(join(cluster.dataDir, `node-${node.actor}/groups/${group}/index`), { recursive: true, force: true });
+        held.set(node.actor, 'first');
+      }
+      await cluster.start();
+      for (const node of nodes) await until('the build is reported', () => isBuilding(node));
+    },
+    release: ({ actor }: ClusterNode) => held.delete(actor),
+    fail: ({ actor }: ClusterNode) => held.set(actor, 'failing'),
+  };
+}
+
+async function isBuilding(node: ClusterNode): Promise<boolean> {
+  return PROGRESS.test((await node.http('/readyz'))?.text ?? '');
+}
+
+async function fill(client: FlotillaClient): Promise<void> {
+  for (let order = 0; order < ORDERS; order++) await client.produce({ namespace: `/orders/${order}/placed` });
+}
+
+/** Returns the number of events that the command saw. */
+async function command(client: FlotillaClient, order: number): Promise<number> {
+  let seen = 0;
+  const decide = (events: number) => {
+    seen = events;
+    return [{ namespace: `/orders/${order}/paid` }];
+  };
+  await client.aggregate(`/orders/${order}`, 0, (events) => events + 1).change(decide, { idempotencyKey: `k${order}` });
+  return seen;
+}
+
+test(
+  'a single node reports its build, rejects only the requests that need the index, and lets tails wait',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    const [builds, node] = [holdBuilds(context, cluster), cluster.node(1)];
+    await fill(cluster.client());
+    await builds.restartWithoutIndex([node]);
+    const client = cluster.client();
+    const tail = client.read({ glob: '/orders/50/**', tail: true })[Symbol.asyncIterator]();
+    const tailed = tail.next();
+    for (const path of ['events?glob=/orders/50/**', 'namespaces']) {
+      const response = await node.http(`/v1/streams/default/${path}`);
+      assert.equal(response?.status, 503);
+      assert.match(response.text, PROGRESS);
+    }
+    const hasty = cluster.client({ timeoutMs: 1000 });
+    const rejection = { code: 'NOT_READY', message: PROGRESS, uncertain: false };
+    await Promise.all([
+      assert.rejects(command(hasty, 50), rejection),
+      assert.rejects(hasty.produce({ namespace: '/a' }, { expectNone: { glob: '/orders/50/**' } }), rejection),
+      assert.rejects(hasty.erase({ glob: '/orders/50/**' }), rejection),
+    ]);
+    const { id } = await client.produce({ namespace: '/plain' });
+    assert.equal((await client.get(id)).namespace, '/plain');
+    assert.equal((await node.dump()).length, ORDERS + 1);
+    const finding = (await client.diagnose()).find(({ check }) => check === 'index');
+    assert.equal(finding?.severity, 'failure');
+    assert.match(finding.evidence, PROGRESS);
+    assert.match(readFileSync(node.logPath, 'utf8'), /% done.*building the index/);
+
+    const retried = command(client, 50);
+    builds.release(node);
+    assert.equal(await retried, 1);
+    assert.equal((await tailed).value.namespace, '/orders/50/placed');
+    await tail.return?.();
+    assert.equal(await isBuilding(node), false);
+  }),
+);
+
+test(
+  'requests scan the log if the index cannot be written',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    const [builds, node] = [holdBuilds(context, cluster), cluster.node(1)];
+    await fill(cluster.client());
+    await builds.restartWithoutIndex([node]);
+    builds.fail(node);
+    const client = cluster.client();
+    assert.deepEqual(await Promise.all([50, 51, 52, 53].map((order) => command(client, order))), [1, 1, 1, 1]);
+    assert.match((await node.http('/readyz')).text, /paused: the disk is nearly full.*scan the log/);
+  }),
+);
+
+test(
+  'leadership moves once, to the first replica with an index, and the others forward their reads to it',
+  withEmbeddedCluster({}, async (cluster, context) => {
+    const builds = holdBuilds(context, cluster);
+    await fill(cluster.client());
+    await cluster.equalDumps();
+    await builds.restartWithoutIndex(cluster.nodes);
+    const first = await cluster.leader();
+    const { term } = await first.status();
+    const client = cluster.client({ hosts: [first.address], followLeader: false });
+    await client.produce({ namespace: '/plain' });
+    const waiting = command(client, 50);
+    const [indexed] = await cluster.followers();
+    builds.release(indexed);
+    assert.equal(await waiting, 1);
+    for (const node of cluster.nodes)
+      for (const path of [
+        'events?glob=/orders/50/**',
+        'events?glob=/orders/50/**&last=1',
+        'namespaces?glob=/orders/50/**',
+      ])
+        assert.match((await node.http(`/v1/streams/default/${path}`)).text, /orders\/50\/paid/);
+    assert.equal(await cluster.leader(), indexed);
+    assert.equal(Number((await indexed.status()).term), Number(term) + 1);
+    assert.ok(await isBuilding(first));
+  }),
+);
+
+test(
+  'the preferred leader of a stream gets it back only after its build',
+  withEmbeddedCluster({}, async (cluster, context) => {
+    const builds = holdBuilds(context, cluster);
+    await cluster.client().createStream('orders');
+    const client = cluster.client({ stream: 'orders' });
+    await fill(client);
+    const elections = (node: ClusterNode): number =>
+      readFileSync(node.logPath, 'utf8').match(/"group":2,.*"role":"leader"/g)?.length ?? 0;
+    const preferred = cluster.nodes.find((node) => elections(node) > 0);
+    await builds.restartWithoutIndex([preferred]);
+    await command(client, 0);
+    const before = elections(preferred);
+    for (let order = 1; order < ORDERS; order++) assert.equal(await command(client, order), 1);
+    assert.equal(elections(preferred), before);
+    builds.release(preferred);
+    await until('leadership has returned', () => elections(preferred) > before);
+  }),
+);
