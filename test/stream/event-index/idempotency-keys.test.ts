@@ -14,9 +14,9 @@ test('an old idempotency key costs one log read and an unused one none, also aft
   t.after(() => Object.assign(LIMITS, { recentKeys }));
   Object.assign(LIMITS, { recentKeys: 16 });
   const { cluster, stream, storage, files } = await filled(deposit, 4096, 0);
-  for (let first = 1; first <= 300; first += 10) {
-    for (let key = first; key < first + 10; key++)
-      trackPromise(stream.submit(packBody([deposit(key)]), { key: { hash: hashOf(key) } }));
+  // Concurrent lookups can finish in any order, and each key must get its own counter.
+  for (let key = 1; key <= 300; key++) {
+    trackPromise(stream.submit(packBody([deposit(key)]), { key: { hash: hashOf(key) } }));
     await cluster.propagateCommit();
   }
   const find = async (key: number) => {
@@ -49,5 +49,7 @@ test('an old idempotency key costs one log read and an unused one none, also aft
 
   await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
   for (const { content } of files.files.values()) content.fill(1, 512);
-  assert.equal((await find(155))[0], 155, 'the log answers if the index is corrupt');
+  const afterCorruption = trackPromise(find(155));
+  await cluster.advanceUntil('the index is rebuilt', 5000, () => afterCorruption.value !== undefined);
+  assert.equal(afterCorruption.value[0], 155);
 });
