@@ -6,6 +6,7 @@ import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from '../shop.js
 import type { Deployment } from './deployment.js';
 
 const COMMANDS_PER_SECOND = 20;
+const SLOW_MS = 3000;
 /** How long the projection and the worker may take to catch up after the last command. */
 const CATCH_UP_MS = 60_000;
 /** A command appends one event for the worker, and one for the projection. */
@@ -41,16 +42,23 @@ export class Application implements AsyncDisposable {
     const projection = client.projection(REVENUE_PROJECTION.name).run((events) => {
       for (const event of events) this.projected.add(keyOf(event));
     });
-    const worker = client.group(MAIL_GROUP.name).run(({ event }) => void this.worked.add(keyOf(event)));
+    const onFailure = (error: unknown): void => deployment.note(`a delivery failed: ${messageOf(error)}`);
+    const worker = client.group(MAIL_GROUP.name).run(({ event }) => void this.worked.add(keyOf(event)), { onFailure });
     for (const [name, run] of Object.entries({ projection, worker }))
       run.catch((error: unknown) => this.problems.push(`the ${name} stopped: ${messageOf(error)}`));
     this.timer = setInterval(() => this.calls.push(this.command()), 1000 / COMMANDS_PER_SECOND);
   }
 
   /** Sends an additional command. Never rejects. */
-  async probe(): Promise<void> {
-    this.calls.push(this.command());
+  async probe(client = this.client): Promise<void> {
+    this.calls.push(this.command(client));
     await this.calls.at(-1);
+  }
+
+  /** Sends a command through one node, as a load balancer would once that node is ready. */
+  async probeThrough(actor: number): Promise<void> {
+    await using client = await this.deployment.connect({ hosts: this.deployment.hostOf(actor), discover: false });
+    await this.probe(client);
   }
 
   /** Stops the commands, and returns their figures once all have ended. */
@@ -96,7 +104,7 @@ export class Application implements AsyncDisposable {
   }
 
   /** Every second command loads a customer by tag instead of an order by namespace. */
-  private async command(): Promise<void> {
+  private async command(client = this.client): Promise<void> {
     const shop = new Shop(this.deployment.state.commands);
     const { tags, data } = shop.command(randomInt(shop.commands)).event;
     const [order, request, sentMs] = [orderNamespace(randomInt(shop.orders)), randomUUID(), performance.now()];
@@ -110,7 +118,7 @@ export class Application implements AsyncDisposable {
       data,
     }));
     try {
-      await this.client.aggregate(scope, 0, (count) => count + 1).change(() => events, { idempotencyKey: request });
+      await client.aggregate(scope, 0, (count) => count + 1).change(() => events, { idempotencyKey: request });
       this.acknowledged.push(request);
     } catch (error) {
       // The error's class belongs to the measured checkout.
@@ -119,6 +127,8 @@ export class Application implements AsyncDisposable {
       if (uncertain === false) this.rejected.push(request);
       this.deployment.note(`a command failed with ${code}: ${messageOf(error)}`);
     }
-    this.latenciesMs.push(performance.now() - sentMs);
+    const latencyMs = performance.now() - sentMs;
+    this.latenciesMs.push(latencyMs);
+    if (latencyMs > SLOW_MS) this.deployment.note(`a command took ${Math.round(latencyMs)} ms`);
   }
 }

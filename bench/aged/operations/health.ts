@@ -1,6 +1,7 @@
 /** The conditions that an operator waits for. */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { toArray } from '../../../test/cluster/compat/to-array.js';
 import { ACTORS, type Deployment } from './deployment.js';
 
 /** A node indexes its latest events only when a query needs them. */
@@ -67,18 +68,12 @@ export function untilConverted(deployment: Deployment): Promise<void> {
 /** Waits until the bucket has the events that exist now. */
 export async function untilBackedUp(deployment: Deployment): Promise<void> {
   await using client = await deployment.connect();
-  const [last] = await collect(client.read({ backwards: true, limit: 1, consistency: 'confirmed' }));
+  const [last] = await toArray(client.read({ backwards: true, limit: 1, consistency: 'confirmed' }));
   await deployment.until('the events are backed up', async () => {
     const { streams, problems } = await client.backupStatus();
     if (problems.length > 0) throw new Error(`the backup is failing: ${problems.join('; ')}`);
     return Number(streams[0]?.lastCounter) >= Number(last?.counter);
   });
-}
-
-export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const all: Item[] = [];
-  for await (const item of items) all.push(item);
-  return all;
 }
 
 async function indexFilesOf(deployment: Deployment): Promise<string[]> {

@@ -90,7 +90,7 @@ async function measure(task: Task, deployment: Deployment, settings: Settings<ty
       marks[name] = Date.now() - begun.getTime();
     },
     async serve() {
-      application = await Application.start(deployment);
+      application ??= await Application.start(deployment);
       await application.probe();
       return application;
     },

@@ -5,10 +5,10 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { present } from '../../../src/base/index.js';
+import { toArray } from '../../../test/cluster/compat/to-array.js';
 import type { Application } from './application.js';
 import { ACTORS, clientModuleOf, type Deployment } from './deployment.js';
 import {
-  collect,
   leaderOf,
   untilBackedUp,
   untilConverted,
@@ -24,7 +24,7 @@ export interface Trial {
   begin(): void;
   /** Reports the time since `begin` under this name. */
   mark(name: `${string}Ms`): void;
-  /** Starts the application, and returns once a command has ended. */
+  /** Starts the application if necessary, and returns once a command has ended. */
   serve(): Promise<Application>;
 }
 
@@ -53,7 +53,7 @@ export const TASKS = {
 
   async 'lose-index'(trial) {
     const { deployment, mark } = trial;
-    await beginUnderLoad(trial);
+    const application = await beginUnderLoad(trial);
     const leader = await leaderOf(deployment);
     await deployment.stop([leader], 'SIGKILL');
     await remove(deployment.replicaPath(leader, 'index'));
@@ -62,6 +62,7 @@ export const TASKS = {
     // The node could also win the election, or get the stream back when leaders are balanced.
     await using client = await deployment.connect();
     await client.transferLeadership(leader).catch((error: unknown) => deployment.note(`no transfer: ${error}`));
+    await application.probeThrough(leader);
     await untilIndexed(deployment);
   },
 
@@ -140,7 +141,7 @@ export const TASKS = {
       onProgress: ({ phase }) => mark(phase === 'checking' ? 'checkedMs' : 'taggedMs'),
     });
     const idsOf = async (tag: string): Promise<string[]> =>
-      (await collect(client.read({ tags: [tag], glob: '/orders/*/placed', endAt }))).map(({ id }) => id);
+      (await toArray(client.read({ tags: [tag], glob: '/orders/*/placed', endAt }))).map(({ id }) => id);
     assert.deepEqual(await idsOf(`${name}:0`), await idsOf('customer:0'));
     await untilIndexed(deployment);
   },
@@ -154,7 +155,7 @@ export const TASKS = {
     const times = corruptSegment(deployment.replicaPath(leader, 'segments'));
     const eventsOn = async (actor: number): Promise<string[]> => {
       await using client = await deployment.connect({ hosts: deployment.hostOf(actor), discover: false });
-      const events = await collect(client.read({ ...times, signal: deployment.signal }));
+      const events = await toArray(client.read({ ...times, signal: deployment.signal }));
       return events.map((event) => `${event.id} ${event.text()}`);
     };
     const events = await eventsOn(leader);
@@ -189,11 +190,15 @@ async function rollingRestart(deployment: Deployment, whileStopped?: (actor: num
   }
 }
 
-async function addNodes({ deployment, mark }: Trial, actors: readonly number[], member: number): Promise<void> {
+async function addNodes({ deployment, mark, serve }: Trial, actors: readonly number[], member: number): Promise<void> {
   await deployment.start(actors);
   mark('readyMs');
+  const application = await serve();
+  const probe = () => Promise.all(actors.map((actor) => application.probeThrough(actor)));
+  await probe();
   await untilVoting(deployment);
   mark('votingMs');
+  await probe();
   await untilIndexed(deployment);
   await untilSafeToStop(deployment, member);
 }
