@@ -4,7 +4,8 @@
  * mixed      Run producers, conditional appends, consumer groups and tails on a secured cluster under kills, pauses,
  *            partitions, bit flips on all nodes, stale files and a low descriptor limit. Also fails if a client call
  *            hangs, or gets an error that no outage explains. Options: [--duration 2m]
- *            [--seed N] [--streams 200] [--faults KIND...]
+ *            [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS [--written-by CHECKOUT]]
+ *            With --aged, the stream `default` starts as the benchmarks' aged store, whose events must not change.
  * kill       Send SIGKILL to a node at a random time under load, then run `flotilla verify` on its data. Repeats ROUNDS
  *            times (default 200).
  * disk       Fill a small tmpfs under load and free it, ROUNDS times (default 10). Rounds alternate between no restart
@@ -97,7 +98,7 @@ const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
   process.stderr.write(
-    '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...]\n',
+    '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS]\n',
   );
   process.exit(2);
 }

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
 import { Cluster } from '../../../test/support/processes/cluster.js';
+import { startOnAgedStore } from './aged-history.js';
 import { type FaultContext, pick } from './fault-context.js';
 import { FAULTS, OPEN_FILES } from './faults.js';
 import { NetworkProcess } from './network-process.js';
@@ -17,6 +18,8 @@ interface MixedOptions {
   readonly seed: number;
   readonly streams: number;
   readonly faults: readonly string[];
+  readonly aged?: number;
+  readonly writtenBy?: string;
 }
 
 type Print = (row: Record<string, unknown>) => void;
@@ -24,7 +27,7 @@ type Print = (row: Record<string, unknown>) => void;
 /** Runs all features under all faults on three secured nodes. The seed determines the faults, but not their timing. */
 export async function mixedRun(args: readonly string[], print: Print): Promise<void> {
   const options = optionsOf(args);
-  print({ seed: options.seed, seconds: options.duration / 1000, streams: options.streams });
+  print({ seed: options.seed, seconds: options.duration / 1000, streams: options.streams, aged: options.aged });
   const network = new NetworkProcess();
   const cluster = await Cluster.plan({
     isSecure: true,
@@ -35,14 +38,17 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     cluster.nodes.flatMap(({ actor }) => readdirSync(join(cluster.dataDir, `node-${actor}`, folder)));
   try {
     for (const node of cluster.nodes) node.openFiles = OPEN_FILES;
+    const { aged: commands, writtenBy } = options;
+    const history = commands === undefined ? undefined : await startOnAgedStore(cluster, { commands, writtenBy });
     await cluster.start();
-    const workload = await Workload.start(cluster, options.streams);
+    const workload = await Workload.start(cluster, options.streams, history?.end);
     const injected = await injectFaults({ cluster, network, workload }, options, print);
     await workload.finish();
     // After a restart, the checks read the disks instead of the caches.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     await cluster.start();
     const events = await workload.verify();
+    await history?.verify();
     await cluster.ready(cluster.nodes);
     const quarantines = namesIn('').filter((name) => name.startsWith('damaged-')).length;
     print({ result: 'nothing lost or duplicated', ...injected, quarantines, events, ...workload.counts });
@@ -104,6 +110,8 @@ function optionsOf(args: readonly string[]): MixedOptions {
     .option('--duration <time>', 'how long to inject faults', duration, 120_000)
     .option('--seed <number>', 'random seed for fault selection', atLeast(0), randomInt(2 ** 31))
     .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)
+    .option('--aged <commands>', 'start from an aged store with this number of commands', atLeast(100))
+    .option('--written-by <checkout>', 'the built checkout that creates the aged store', (path) => resolve(path))
     .addOption(new Option('--faults <kind...>', 'kinds of fault to inject').choices(kinds).default(kinds, 'all'))
     .parse(args, { from: 'user' })
     .opts<MixedOptions>();

@@ -12,9 +12,21 @@ export interface StoredEvent {
   readonly data: string;
 }
 
+export interface Position {
+  readonly id: string | undefined;
+  readonly counter: number;
+}
+
 /** The ledger of one stream of the mixed workload, named after the stream. */
 export class StreamLedger extends Ledger {
+  /** The last event from before the run. */
+  readonly start: Position;
   private next = 0;
+
+  constructor(name: string, start: Position = { id: undefined, counter: 0 }) {
+    super(name);
+    this.start = start;
+  }
 
   /** Appends an event with unique data. Throws if the call hangs, or fails with an error that no outage explains. */
   async append(
@@ -44,7 +56,7 @@ export class StreamLedger extends Ledger {
     const unanswered = new Set<string>();
     let chain: string | undefined;
     for (const [at, { id, counter, namespace, parentId }] of events.entries()) {
-      assert.equal(counter, at + 1, `${stream}: there is a gap before ${id}`);
+      assert.equal(counter, this.start.counter + at + 1, `${stream}: there is a gap before ${id}`);
       assert.notEqual(namespace, '/forbidden', `${stream}: ${id} was stored without permission`);
       if (namespace === '/results') {
         assert.ok(unanswered.delete(parentId ?? ''), `${stream}: ${id} is a second result for ${parentId}`);

@@ -11,7 +11,7 @@ import {
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
 import { SETTLE_MS, settled } from './settled.js';
-import { type StoredEvent, StreamLedger } from './stream-ledger.js';
+import { type Position, type StoredEvent, StreamLedger } from './stream-ledger.js';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
@@ -35,14 +35,15 @@ export class Workload {
   private readonly tailed = new Map<string, number>();
   private failure: unknown;
 
-  private constructor(cluster: Cluster, names: readonly string[], apiKey: string) {
+  private constructor(cluster: Cluster, names: readonly string[], apiKey: string, history?: Position) {
     this.cluster = cluster;
     this.access = { ca: cluster.key.ca, apiKey, hosts: cluster.nodes.map(({ address }) => address) };
-    this.ledgers = names.map((name) => new StreamLedger(name));
+    this.ledgers = names.map((name, at) => new StreamLedger(name, at === 0 ? history : undefined));
     setMaxListeners(0, this.reading.signal);
   }
 
-  static async start(cluster: Cluster, streams: number): Promise<Workload> {
+  /** `history` is the end of the events that the stream `default` already has. */
+  static async start(cluster: Cluster, streams: number, history?: Position): Promise<Workload> {
     const admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
     const names = Array.from({ length: streams }, (_, at) => (at === 0 ? 'default' : `s${at + 1}`));
     // Faults find the busy streams by their Raft group ids, which follow the order of creation.
@@ -55,7 +56,7 @@ export class Workload {
     ]);
     for (const { address } of cluster.nodes)
       await cluster.client({ hosts: address, ca: cluster.key.ca, identity: cluster.key.identity }).access.keys();
-    const workload = new Workload(cluster, names, secret);
+    const workload = new Workload(cluster, names, secret, history);
     for (const ledger of workload.ledgers.slice(0, BUSY_STREAMS)) await workload.keepBusy(ledger);
     workload.writeRoundRobin();
     return workload;
@@ -112,13 +113,13 @@ export class Workload {
     this.writing.abort();
     await Promise.all(this.writers);
     assert.ifError(this.failure);
-    for (const { name: stream } of this.ledgers.slice(0, BUSY_STREAMS))
+    for (const { name: stream, start } of this.ledgers.slice(0, BUSY_STREAMS))
       await this.withClient({ stream }, async (client) => {
-        const events = await eventsOf(client);
+        const events = await eventsOf(client, { startAfter: start.id });
         const jobs = events.filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
         const isDone = async (): Promise<boolean> => (await client.group('work').info()).acknowledged >= jobs;
         await until(`the consumer group of ${stream} has caught up`, isDone, { timeoutMs: SETTLE_MS });
-        const isTailed = (): boolean => (this.tailed.get(stream) ?? 0) >= events.length;
+        const isTailed = (): boolean => (this.tailed.get(stream) ?? 0) >= start.counter + events.length;
         await until(`the tail of ${stream} has caught up`, isTailed, { timeoutMs: SETTLE_MS });
       });
     this.reading.abort();
@@ -132,7 +133,8 @@ export class Workload {
     let events = 0;
     for (const ledger of this.ledgers) {
       const stream = ledger.name;
-      const copies = this.cluster.nodes.map(({ address }) => this.withClient({ stream, hosts: address }, eventsOf));
+      const read = (client: FlotillaClient) => eventsOf(client, { startAfter: ledger.start.id });
+      const copies = this.cluster.nodes.map(({ address }) => this.withClient({ stream, hosts: address }, read));
       const [first = [], ...others] = await Promise.all(copies);
       ledger.verify(first);
       for (const other of others) assert.deepEqual(other, first, `the replicas of ${stream} differ`);
@@ -166,7 +168,7 @@ export class Workload {
         );
       this.readers.push(this.repeat(signal, 100, consume));
     }
-    let last = { id: undefined as string | undefined, counter: 0 };
+    let last = ledger.start;
     this.readers.push(
       this.repeat(signal, 100, async () => {
         for await (const { id, counter } of client.tail({ startAfter: last.id, signal })) {

@@ -32,3 +32,13 @@ test('the checker for mixed-fault runs detects each kind of violation', () => {
   assert.throws(() => verify([...valid, ['/idle', 'rejected']]), /4 was rejected: not the leader/);
   assert.throws(() => verify([...valid, ['/forbidden', 'maybe']]), /without permission/);
 });
+
+test('the checker detects a gap between an aged history and the events of the run', () => {
+  const ledger = new StreamLedger('default', { id: '70', counter: 70 });
+  ledger.recordFailure('maybe', new FlotillaError('OUTCOME_UNKNOWN', 'no response'));
+  const at = (counter: number) => [
+    { id: `${counter}`, counter, namespace: '/idle', data: 'maybe', parentId: undefined },
+  ];
+  ledger.verify(at(71));
+  assert.throws(() => ledger.verify(at(72)), /a gap before 72/);
+});
