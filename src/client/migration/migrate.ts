@@ -29,8 +29,8 @@ const checkMigrateOptions = optionsCheck<MigrateOptions>(
 );
 
 const EVENTS_PER_CALL = 4000;
-/** An interrupted migration reads at most this many tagged events again. */
-const EVENTS_PER_RECORD = 10 * EVENTS_PER_CALL;
+/** An interrupted migration reads the events of at most this many calls again. */
+const CALLS_PER_RECORD = 10;
 const LISTED_PROBLEMS = 8;
 
 /** One call of `migrate()`. It reads everything that it needs to report before it writes anything (ADR 47). */
@@ -120,13 +120,12 @@ export class Migration {
     const { context, signal } = this;
     const page: { id: string; tags: readonly string[] }[] = [];
     const checkProjections = outdatedProjectionCheck(await this.client.projections({ signal }), context.stream);
-    let unrecorded = 0;
+    let [calls, searches, lastCounter] = [0, 0, Number.NEGATIVE_INFINITY];
     const send = async (events: typeof page): Promise<void> => {
       throwIfAborted(signal);
       await addTags(context, events, { signal });
       this.tagged += events.length;
-      unrecorded = (unrecorded + events.length) % EVENTS_PER_RECORD;
-      if (unrecorded === 0) await this.record(surveys, events.at(-1)?.id ?? '');
+      if (++calls % CALLS_PER_RECORD === 0) await this.record(surveys, events.at(-1)?.id ?? '');
       this.options.onProgress?.({ phase: 'tagging', events: this.tagged, totalEvents });
     };
     let sending = Promise.resolve();
@@ -136,7 +135,10 @@ export class Migration {
           const tags = survey.tagsToAdd(event);
           if (tags.length === 0) continue;
           checkProjections(event, tags);
-          if (page.push({ id: event.id, tags }) < EVENTS_PER_CALL) continue;
+          searches += Math.min(1, (event.counter - lastCounter) / LIMITS.linkGapEvents);
+          lastCounter = event.counter;
+          if (page.push({ id: event.id, tags }) < EVENTS_PER_CALL && searches < LIMITS.linkSearches) continue;
+          searches = 0;
           await sending;
           sending = send(page.splice(0));
           // The next page is read meanwhile, so a failure is not awaited at once.

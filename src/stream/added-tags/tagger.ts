@@ -2,7 +2,6 @@ import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf } from '../../event/index.js';
 import { linkCommand } from '../../machine/stream/index.js';
-import { plainSizeOf } from '../../wire/index.js';
 import type { Eraser } from '../erasure/eraser.js';
 import { type EventIndex, FORWARDABLE } from '../event-index/index.js';
 import { firstOf, lostEventError, type StreamGroup } from '../stream-group.js';
@@ -73,7 +72,7 @@ export class Tagger {
       counts.tagged += links.size;
       pending = new PendingLinks();
     };
-    for await (const { record, events } of eventsAt(group, counters, slices)) {
+    for await (const { events, readBytes } of eventsAt(group, counters, slices)) {
       for (const event of events) {
         const { id, tags } = wanted.get(event.id.counter) ?? { id: event.id, tags: NO_TAGS };
         if (id.actor !== event.id.actor) throw foreignId(id);
@@ -81,7 +80,8 @@ export class Tagger {
         if (pending.isFull) await append();
       }
       counts.missing -= events.length;
-      if (pending.links.size > 0) pending.recordBytes += plainSizeOf(record);
+      if (pending.links.size > 0) pending.recordBytes += readBytes;
+      if (pending.isFull) await append();
     }
     if (pending.links.size > 0) await append();
     return counts;
