@@ -22,6 +22,8 @@ export const CLIENT_LIMITS = {
   clientHosts: 64,
   /** The leader does not recommend a replica for reads if it lacks more committed records than this. */
   spreadLagRecords: 256,
+  /** A replica that starts with a longer backlog than this forwards requests until it has caught up. */
+  catchUpRecords: 4096,
 
   // Sessions
   /** Frames in one message. */

@@ -240,9 +240,10 @@ export class ClusterMember {
   findStream(name: string): Stream | undefined {
     this.requireNotDiverged(name);
     // The default stream is available even before the catalogue lists it.
-    if (name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP)) return this.stream;
+    const isDefault = name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP);
+    if (isDefault && !this.stream.group.members.isCatchingUp) return this.stream;
     const { replication, options } = this;
-    const stream = replication.streamNamed(name);
+    const stream = isDefault ? this.stream : replication.streamNamed(name);
     const entry = replication.cluster.streamNamed(name);
     if (entry?.restoredBy !== undefined)
       throw new FlotillaError(
@@ -454,6 +455,7 @@ function createReplication(
  * serves for as long as its Raft group needs it.
  */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
+  if (replica?.group.members.isCatchingUp === true) return false;
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
   const { votes, isReplaying, isParticipating: isReplicaInUse } = replica.group.members;
   return replica.group.role === 'leader' || (votes && !isReplaying && (isReplicaInUse || isHeldBy(entry, self)));

@@ -34,6 +34,8 @@ export class Members {
   private seen: Membership;
   /** The leader's commit index in the first append that this replica received. */
   private backlogIndex: LogIndex | undefined;
+  /** The index that a replica which started far behind must apply before it serves requests. */
+  private catchUpIndex = 0;
 
   constructor(parts: Members['parts']) {
     this.parts = parts;
@@ -130,8 +132,18 @@ export class Members {
     return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
   }
 
+  /** @internal Whether this replica started far behind a leader that it still hears from, and has not caught up. */
+  get isCatchingUp(): boolean {
+    const { core, state } = this.parts;
+    return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && this.isParticipating;
+  }
+
   /** Records the commit index of an append from the leader. */
   observeLeaderCommit(index: LogIndex): void {
+    const { appliedIndex } = this.parts.state;
+    const startsBehind = this.backlogIndex === undefined && index - appliedIndex > LIMITS.catchUpRecords;
+    // Under load, a follower is always a few records behind, so the target stops moving once it is near.
+    if (startsBehind || this.catchUpIndex - appliedIndex > LIMITS.spreadLagRecords) this.catchUpIndex = index;
     this.backlogIndex ??= index;
   }
 
