@@ -1,4 +1,5 @@
 import { withTimeout } from '../../async/index.js';
+import type { CounterSet } from '../../base/index.js';
 import {
   type ConsumerGroup,
   lagOf,
@@ -35,12 +36,14 @@ export interface CountedStats extends BacklogStats {
   readonly missed?: number;
 }
 
-type Part = 'unsettled' | 'replays' | 'parked' | 'missed';
+const PARTS = ['unsettled', 'replays', 'parked', 'missed'] as const;
+type Part = (typeof PARTS)[number];
 
 /** Counts a consumer group's events on demand, so an unmonitored consumer group costs nothing. */
 export class Backlog {
   readonly filter: StoredFilter;
   readonly ledger: ConsumerGroup['ledger'];
+  private readonly group: ConsumerGroup;
   private readonly log: CountedLog;
   private readonly clock: Clock;
   private readonly tallies: Readonly<Record<Part, EventTally>>;
@@ -48,6 +51,7 @@ export class Backlog {
   constructor(log: CountedLog, clock: Clock, group: ConsumerGroup) {
     const { name, settings, ledger } = group;
     this.ledger = ledger;
+    this.group = group;
     this.log = log;
     this.clock = clock;
     this.filter = settings.filter;
@@ -60,6 +64,13 @@ export class Backlog {
     };
   }
 
+  /** Returns the backlog to use after an erasure. It recounts only the ranges that had erased events. */
+  without(erased: CounterSet): Backlog {
+    const next = new Backlog(this.log, this.clock, this.group);
+    for (const part of PARTS) next.tallies[part].inherit(this.tallies[part], erased);
+    return next;
+  }
+
   /** Returns the counts so far, without waiting. */
   known(group: ConsumerGroup): CountedStats {
     return this.snapshot(group).stats({});
@@ -69,7 +80,7 @@ export class Backlog {
   async count(group: ConsumerGroup, waitMs: number): Promise<CountedStats> {
     const { sets, stats } = this.snapshot(group);
     const counts: Partial<Record<Part, Count>> = {};
-    const counting = (['unsettled', 'replays', 'parked', 'missed'] as const).map(async (part) => {
+    const counting = PARTS.map(async (part) => {
       if (sets[part].extent.length > 0) counts[part] = await this.tallies[part].count(sets[part]);
     });
     await withTimeout(waitMs, Promise.all(counting), this.clock);

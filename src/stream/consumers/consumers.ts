@@ -152,7 +152,7 @@ export class Consumers {
   /** Removes erased events from the consumer groups' memory and counts. */
   erase(counters: CounterSet): void {
     this.invalidations++;
-    for (const counts of this.counts.values()) counts.backlog = undefined;
+    for (const counts of this.counts.values()) counts.backlog = counts.backlog?.without(counters);
     for (const { runner } of this.running.values()) runner.erase(counters);
   }
 

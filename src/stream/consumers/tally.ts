@@ -1,5 +1,5 @@
 import type { Semaphore } from '../../async/index.js';
-import { FlotillaError, firstWhere } from '../../base/index.js';
+import { type CounterSet, FlotillaError, firstWhere } from '../../base/index.js';
 import { type Event, Ordering } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -152,6 +152,15 @@ export class EventTally {
     }
     this.queued.set = set;
     return this.queued.result;
+  }
+
+  /**
+   * Takes over the subtotals that an erasure leaves valid. The other tally must be discarded, because a count in flight
+   * may still add erased events to it.
+   */
+  inherit({ set, buckets }: EventTally, erased: CounterSet): void {
+    this.set = set;
+    this.buckets = buckets.filter(({ first, through }) => !erased.overlaps(first, through));
   }
 
   private validFor(set: EventSet): Bucket[] {

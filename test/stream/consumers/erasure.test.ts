@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
+import { EventSet } from '../../../src/stream/consumers/tally.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { compileErasureSelector, type LogRecord, sha256Hex } from '../../../src/wire/index.js';
 import { TestGroup } from './test-group.js';
@@ -57,4 +58,16 @@ test('an erasure clears the last errors of other events, which may quote it', as
   assert.deepEqual(await errors(), ['Ann has no address', 'Ann has no address']);
   await erase(group, '/ann');
   assert.deepEqual(await errors(), ['']);
+});
+
+test('after an erasure, a backlog is recounted only near the erased events', async (context) => {
+  const { readChunkBytes } = LIMITS;
+  context.after(() => Object.assign(LIMITS, { readChunkBytes }));
+  Object.assign(LIMITS, { readChunkBytes: 1 });
+  const group = await TestGroup.create();
+  for (let order = 0; order < 20; order++) await group.append([`/orders/${order}`, '/other']);
+  assert.equal((await group.stats()).backlog, 40);
+  await erase(group, '/orders/7');
+  const counted = context.mock.method(EventSet.prototype, 'has').mock;
+  assert.deepEqual([(await group.stats()).backlog, counted.callCount()], [39, 1]);
 });
