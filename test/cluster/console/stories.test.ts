@@ -140,6 +140,12 @@ describe('jobs and entities in the console', () => {
     ]);
     await using tab = await open('#/streams/history/events');
     await tab.sees('/booked');
+    for (const width of [1000, 1440, 1280]) {
+      await tab.page.setViewportSize({ width, height: 800 });
+      const boxOf = (label: string) => tab.page.getByLabel(label).boundingBox();
+      const [since, end] = [await boxOf('Occurred since'), await boxOf('Occurred until')];
+      assert.ok(since && end && since.y === end.y && end.width < 200, `the pair is split at ${width} pixels`);
+    }
     await tab.fill({ 'Occurred since': '2023-05-02' });
     await tab.button('Apply').click();
     await until('one event is left', async () => (await tab.page.locator('td time').count()) === 1);
