@@ -84,6 +84,8 @@ function withBytes(content: Buffer, bytes: Uint8Array, position: number): Buffer
 }
 
 interface NameChange {
+  /** For the removal that is half of a move, whether the other half is durable. */
+  readonly hasArrived?: () => boolean;
   readonly removed: string | undefined;
   readonly made: { readonly name: string; readonly inode: Inode } | undefined;
 }
@@ -113,6 +115,14 @@ export class SimulatedDirectory {
     this.change({ removed: from, made: { name: to, inode } });
   }
 
+  /** A journal commits a move as a whole, so a power failure never loses both names. */
+  move(from: string, target: SimulatedDirectory, to: string): void {
+    const inode = this.entries.get(from);
+    assert(inode !== undefined, `${from} does not exist`);
+    target.make(to, inode);
+    this.change({ removed: from, made: undefined, hasArrived: () => target.durable.get(to) === inode });
+  }
+
   sync(changes = this.unsynced.length): void {
     for (const change of this.unsynced.splice(0, changes)) applyChange(change, this.durable);
   }
@@ -122,7 +132,8 @@ export class SimulatedDirectory {
    * lost. Returns true if anything was lost.
    */
   loseUnsynced(random: Random): boolean {
-    const kept = Math.floor(random() * (this.unsynced.length + 1));
+    const torn = this.unsynced.findIndex(({ hasArrived }) => hasArrived?.() === false);
+    const kept = Math.floor(random() * ((torn === -1 ? this.unsynced.length : torn) + 1));
     let lost = kept < this.unsynced.length;
     this.sync(kept);
     this.unsynced = [];

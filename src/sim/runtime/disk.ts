@@ -113,8 +113,7 @@ export class SimulatedDisk implements Disk {
       if (inode === undefined) throw systemError('ENOENT', from);
       const [source, target] = [this.parentOf(from), this.parentOf(to)];
       if (source === target) return source.rename(basename(from), basename(to));
-      target.make(basename(to), inode);
-      source.remove(basename(from));
+      source.move(basename(from), target, basename(to));
     });
   }
 
