@@ -2,7 +2,10 @@ import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from
 import type { ScheduleKey } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command, Decision } from '../state-machine.js';
+import type { GroupProgress } from './consumer-groups.js';
+import { hasNames } from './namespace-cursors.js';
 import type { RecurringErasure } from './recurring.js';
+import { purgedReport } from './webhooks.js';
 
 /** The content of an `erasure` record. It must never hold the selector, which often contains personal data. */
 export interface ErasurePart {
@@ -91,6 +94,11 @@ export interface Erased {
    * peers to agree with, and omits it.
    */
   readonly erasesErrorsFrom?: number | undefined;
+}
+
+/** @internal Whether an erasure removes anything from a consumer group's progress. */
+export function hasEventContent({ reports = [], deferred }: GroupProgress, keepsErrors: boolean): boolean {
+  return hasNames(deferred) || reports.some((report) => purgedReport(report, keepsErrors) !== report);
 }
 
 /** Tracks the last erasure record in the leader's log, applied or not. */

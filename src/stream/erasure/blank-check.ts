@@ -12,8 +12,8 @@ import { findingBlanks, RESTORED_PURGE } from './purged-record.js';
 export class BlankCheck {
   private readonly group: StreamGroup;
   private readonly slices: TimeSlices;
-  /** The blanks that are not verified yet, for each call of {@link add}. */
-  private readonly pending: CounterRange[][] = [];
+  /** The blanks that are not verified yet, for each call of {@link add}, with the last erasure that they name. */
+  private pending: { readonly ranges: CounterRange[]; readonly erasure: number }[] = [];
   private found: readonly CounterRange[] = [];
 
   constructor(group: StreamGroup, slices: TimeSlices) {
@@ -29,21 +29,28 @@ export class BlankCheck {
   /** Never reads the log, so a repair can wait for it. */
   async add(records: readonly LogRecord[]): Promise<void> {
     const blanks: CounterRange[][] = [];
+    let erasure = 0;
     for (const record of records) {
       const { purgedBy = RESTORED_PURGE } = record;
       // A record that names a later erasure is checked during the purge of that erasure.
       if (purgedBy === RESTORED_PURGE || purgedBy > this.group.state.machine.erasureIndex) continue;
+      erasure = Math.max(erasure, purgedBy);
       blanks.push(await runSliced(this.slices, findingBlanks(record)));
     }
     const ranges = mergeRanges(blanks.flat());
-    if (ranges.length > 0) this.pending.push(ranges);
+    if (ranges.length > 0) this.pending.push({ ranges, erasure });
   }
 
-  /** Checks the added records, and returns the additions to {@link lost}. */
-  async takeUnlisted(): Promise<readonly CounterRange[]> {
+  /**
+   * Checks the added records that name an erasure after this index, and returns the additions to {@link lost}. It reads
+   * all erasures back to the oldest of those, so a purge leaves the scrub's records to the scrub.
+   */
+  async takeUnlisted(after = 0): Promise<readonly CounterRange[]> {
     const { group } = this;
+    const taken = this.pending.flatMap(({ ranges, erasure }) => (erasure > after ? ranges : []));
+    this.pending = this.pending.filter(({ erasure }) => erasure <= after);
     // If a read fails, the next scrub adds these blanks again.
-    let unlisted = without(this.retained(mergeRanges(this.pending.splice(0).flat())), this.found);
+    let unlisted = without(this.retained(mergeRanges(taken)), this.found);
     if (unlisted.length === 0) return [];
     const listed: CounterRange[] = [];
     for await (const { counters } of erasureRecords(group, group.state.machine.erasureIndex)) {

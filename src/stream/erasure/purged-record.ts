@@ -20,8 +20,8 @@ import {
   decodeProgress,
   type Erased,
   encodeProgress,
+  hasEventContent,
   hashedCursors,
-  hasNames,
   isPurgedSnapshot,
   purgedRecurringChange,
   purgedReport,
@@ -169,7 +169,7 @@ function withoutEventContent({ header, body }: StoredBatch, keepsErrors: boolean
   if (header.flags !== PROGRESS_FLAG) return undefined;
   const progress = decodeProgress(body);
   const { reports, deferred } = progress;
-  if (!hasNames(deferred) && !reports?.some((report) => purgedReport(report, keepsErrors) !== report)) return undefined;
+  if (!hasEventContent(progress, keepsErrors)) return undefined;
   const purged = {
     ...progress,
     ...(deferred && { deferred: hashedCursors(deferred, sha256Hex) }),

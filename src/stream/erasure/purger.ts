@@ -1,11 +1,13 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type CounterRange, mayHoldLinks } from '../../machine/stream/index.js';
+import type { CounterRange } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
+import type { LogRecord } from '../../wire/index.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { PurgePacing, StoredPurge } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
 import { BlankCheck } from './blank-check.js';
+import { findErasedLinks } from './erased-links.js';
 import type { HiddenEvents } from './hidden-events.js';
 import { recordPurgeOf } from './purged-record.js';
 
@@ -130,10 +132,14 @@ export class Purger {
       step: (run) => budget.purges.run(() => this.pace(0).then(run)),
       pace: (bytes) => this.pace(bytes),
     };
-    const extents = group.state.machine.links?.extents;
-    const hasLinks = (after: number, last: number): boolean => mayHoldLinks(extents, erased.counters, after, last);
+    const links = await findErasedLinks(group.state.machine.links?.extents ?? [], {
+      counters: erased.counters,
+      purgedThrough: stored.through,
+      read: (index) => this.storedRecord(index),
+    });
+    const hasLinks = (after: number, last: number): boolean => links.overlaps(after + 1, last);
     await stored.purgeLog({ hasLinks, ...recordPurgeOf(erased) }, pacing);
-    await this.checkBlanks();
+    await this.checkBlanks(stored.through);
     group.evictThrough(through);
     await this.index.purge({ through, counters: [...erased.counters.ranges()] });
     await this.pace(0);
@@ -145,9 +151,18 @@ export class Purger {
     streamObserver?.erasure?.purged(through);
   }
 
+  private async storedRecord(index: LogIndex): Promise<LogRecord | undefined> {
+    const [record] = await this.options.stored.read(index, index, 1).catch((error: unknown) => {
+      if (error instanceof FlotillaError && error.code === 'POSITION_REMOVED') return [];
+      throw error;
+    });
+    await this.pace(record?.bytes.byteLength ?? 0);
+    return record;
+  }
+
   /** The replica keeps running, because the same fault may have affected every other copy. */
-  private async checkBlanks(): Promise<void> {
-    const unlisted = await this.blanks.takeUnlisted();
+  private async checkBlanks(after?: LogIndex): Promise<void> {
+    const unlisted = await this.blanks.takeUnlisted(after);
     if (unlisted.length > 0) this.options.streamObserver?.erasure?.eventsLost(unlisted);
   }
 

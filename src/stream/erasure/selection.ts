@@ -1,16 +1,18 @@
-import { counter } from '../../base/index.js';
-import type { Event, NamespaceFilter } from '../../event/index.js';
+import { CounterSet, counter } from '../../base/index.js';
+import { ANY_NAMESPACE, type Event, type NamespaceFilter } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
-import type { ErasureSelector, Filter } from '../../wire/index.js';
+import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
 import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
 import { PARKED_ROOT } from '../consumers/parked.js';
 import { DEAD_LETTERS } from '../event-checks.js';
 import type { EventLookup, LastBatch } from '../event-lookup.js';
 import { dueCopiesOf } from '../schedule/due-copies.js';
-import { retryIfOvertaken } from '../stream-group.js';
+import { firstOf, retryIfOvertaken } from '../stream-group.js';
 import { ErasureMatcher, isBelow } from './matcher.js';
 
 const EVENTS_PER_PAGE = 256;
+/** If more events have a selector's tags, all link records are read once, instead of some for each event. */
+const TAGGED_EVENTS_MAX = 256;
 
 /** Finds the events that a selector covers. Erased events are not found again. */
 export class ErasureSelection {
@@ -34,11 +36,22 @@ export class ErasureSelection {
   /** Call this first. Copies lack the tags that were added to their originals. */
   async readLinks(): Promise<void> {
     const { index, slices } = this.log;
-    if (!this.matcher.addedTags.areNeeded) return;
-    for await (const record of index.links.records(1, this.end)) {
-      this.matcher.addedTags.add(record);
-      if (slices.isDue) await slices.next();
-    }
+    if (!this.matcher.addedTags.areNeeded || index.links.lastIndex === 0) return;
+    for (const [first, last] of (await this.possiblyTagged()).ranges())
+      for await (const record of index.links.records(first, last)) {
+        this.matcher.addedTags.add(record);
+        if (slices.isDue) await slices.next();
+      }
+  }
+
+  /** The events whose links can matter. An expired event is no longer found, but can still have a copy. */
+  private async possiblyTagged(): Promise<CounterSet> {
+    const all = CounterSet.range(1, this.end);
+    if (this.filter.items?.some(({ tags }) => tags.length === 0)) return all;
+    const counters: number[] = [];
+    for await (const { events } of scanLog(this.log, byTypesAndTags(this.filter, ANY_NAMESPACE), [1, this.end]))
+      for (const { id } of events) if (counters.push(id.counter) > TAGGED_EVENTS_MAX) return all;
+    return CounterSet.union([CounterSet.of(counters), CounterSet.range(1, firstOf(this.log.group).firstCounter - 1)]);
   }
 
   /** Whether one of the selector's tags was added to an event. */
@@ -83,13 +96,23 @@ export class ErasureSelection {
     const places = [below(DEAD_LETTERS)];
     if (!groups.isUntouched) places.push(below(PARKED_ROOT));
     if (schedule !== undefined) places.push(dueCopiesOf(this.filter.namespaces));
-    for (const namespaces of places)
-      for await (const { events } of scanLog(this.log, { namespaces }, range))
+    for (const namespaces of places) {
+      // A copy has the type and the tags with which its original was stored.
+      const candidates = this.hasLinks ? { namespaces } : byTypesAndTags(this.filter, namespaces);
+      for await (const { events } of scanLog(this.log, candidates, range))
         yield events.filter((event) => this.matcher.isCopyOfSelected(event));
+    }
   }
 }
 
 const NO_DATA = new Uint8Array(0);
+
+/** Keeps only the types and tags of a filter, and applies them to other namespaces. */
+function byTypesAndTags(filter: Filter, namespaces: NamespaceFilter): Filter {
+  const items = filter.items?.map(({ types, tags }) => ({ namespaces: ANY_NAMESPACE, types, tags }));
+  if (items === undefined || items.some(({ types, tags }) => types.length + tags.length === 0)) return { namespaces };
+  return filterOfQuery({ namespaces, items });
+}
 
 function below(root: string): NamespaceFilter {
   return { prefixes: [root], matches: (name) => isBelow(root, name) };

@@ -71,10 +71,15 @@ export function filterOfKey(key: string): Filter {
 function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
   const texts = textsOf(terms);
   checkCount(texts);
-  const { namespaces, items } = compileQuery(terms);
+  const query = compileQuery(terms);
   checkBytes(texts);
   const { where = [] } = terms;
   const conditions = where.map((term, at) => compileCondition(parse(term, `where[${at}]`)));
+  return filterOfQuery(query, conditions);
+}
+
+/** @internal Matches the events of a compiled query that satisfy all conditions. */
+export function filterOfQuery({ namespaces, items }: Query, conditions: readonly EventCondition[] = []): Filter {
   if (items === undefined && conditions.length === 0) return { namespaces };
   return {
     namespaces,
