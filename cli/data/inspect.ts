@@ -13,7 +13,8 @@ export function inspectCommand(): Command {
 Reads metadata and open segments without changing them. To check all data, use
 "flotilla verify". Sizes are file sizes. A checkpoint is the stream's state just
 before a segment, at the index and term shown. There is no checkpoint before
-record 1, or at a position not yet known to be committed.
+record 1, or at a position not yet known to be committed. Most older segments
+have none if the state is large.
 
 Examples:
   $ flotilla inspect

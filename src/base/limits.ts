@@ -340,6 +340,8 @@ export const LIMITS = {
   /** A log is rewritten if that frees at least `reclaimedBytesMin` and copies at most `rewrittenBytes`. */
   reclaimedBytesMin: 512 * KiB,
   rewrittenBytes: 4 * MiB,
+  /** The records between two old checkpoints take up to this many times the size of one. */
+  checkpointSpacing: 256,
   /** The size of one read of uncached records. */
   readChunkBytes: 1 * MiB,
   /** Pending writes are merged up to this size. A single write may be larger. */
@@ -396,6 +398,9 @@ export const LIMITS = {
 
   /** Sealed segments are verified in the background at this rate. */
   scrubBytesPerSecond: 8 * MiB,
+  /** A round of the scrub reads this much history, or more if the logs would otherwise take too many rounds. */
+  scrubRoundBytes: 64 * MiB,
+  scrubRoundsMax: 1000,
   /** The size of one scrub read. */
   scrubReadBytes: 256 * KiB,
   /** Namespaces counted in one pass over unindexed records. More require another pass. */

@@ -111,11 +111,9 @@ export const TIME_LIMITS = {
   repairFetchMs: 3000,
   /** The retry delay after a failed repair, or after replication failed because of corruption. */
   repairRetryMs: 1000,
-  /** The delay before the first scrub of sealed segments after startup, and the shortest pause between scrubs. */
+  /** The delay before the first scrub of sealed segments after startup, and the pause between its rounds. */
   scrubDelayMs: 3000,
   scrubPauseMs: 600_000,
-  /** The pause grows with the data, so that the scrub's share of a core does not. */
-  scrubPauseMsPerGiB: 3 * 3_600_000,
   /** How often a node requests each peer's wall-clock time. */
   clockPollMs: 2000,
   /** How long a clock measurement stays valid. */

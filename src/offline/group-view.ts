@@ -49,8 +49,8 @@ export interface FoundSegment {
   /** Missing if the segment is open. */
   readonly footer: Found<ContentsSummary>;
   /**
-   * Missing in the segment that starts at record 1, or if none was due yet. Required in the first segment of a
-   * truncated log.
+   * Missing in the segment that starts at record 1, or if it was not due yet or was thinned. Required in the first
+   * segment of a truncated log.
    */
   readonly checkpoint: Found<true>;
   /** Whether the log starts with this segment, according to the marker. */

@@ -65,7 +65,7 @@ export interface InspectedSegment {
   readonly records?: { readonly from: LogIndex; readonly to: LogIndex } | undefined;
   readonly counters?: { readonly from: Counter; readonly to: Counter } | undefined;
   readonly terms?: { readonly from: Term; readonly to: Term } | undefined;
-  /** Absent in the segment that starts at record 1, or if no checkpoint was due yet. */
+  /** Absent in the segment that starts at record 1, or if its checkpoint was not due yet or was thinned. */
   readonly checkpoint?: InspectedCheckpoint | undefined;
   /** The total size of its files. */
   readonly bytes: number;

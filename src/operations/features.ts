@@ -221,6 +221,7 @@ export const FEATURES = {
   // Release 0.5.0
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },
+  sparseCheckpoints: { version: VERSION_7, name: 'deleting the checkpoints of old segments' },
   // Earlier releases would take too long to apply the progress of that many jobs.
   unloadedJobs: { version: VERSION_7, name: 'leaving the content of waiting jobs in the log' },
   webhookErrorErasure: { version: VERSION_7, name: 'erasing the errors of webhook attempts' },

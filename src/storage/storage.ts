@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { Semaphore } from '../async/index.js';
 import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
+import { FEATURES, versionHas } from '../operations/index.js';
 import type {
   Clock,
   GroupDirectory,
@@ -13,7 +14,7 @@ import type {
 } from '../raft-group/index.js';
 import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
 import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.js';
-import { type Disk, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
+import { type Disk, guardedVersionOf, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
 import { mergeInThread, OpenFiles } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
 import {
@@ -27,7 +28,7 @@ import {
   openGroup,
   ReplicaMarkers,
   Scrubber,
-  scrubRound,
+  scrubPlan,
   Tombstones,
   Writer,
 } from './log/index.js';
@@ -140,6 +141,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
       },
       repair: this.repairContext,
+      thinsCheckpoints: () => versionHas(guardedVersionOf(directory.identity), FEATURES.sparseCheckpoints),
       onFailure: fail,
     };
     const { stores } = this;
@@ -160,7 +162,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     this.scrubber = new Scrubber({
       clock,
       observer,
-      steps: () => scrubRound(directory, [...stores.values()], settings),
+      plan: scrubPlan(directory, () => [...stores.values()], settings),
     });
   }
 

@@ -3,6 +3,7 @@ import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.js';
 import { CLUSTER_KIND } from '../../machine/cluster/index.js';
 import { STREAM_KIND } from '../../machine/stream/index.js';
 import type { Clock, StoredMachine } from '../../raft-group/index.js';
+import { guardFormatOf } from '../../storage/disk/index.js';
 import {
   type LevelStorage,
   type NodeIdentity,
@@ -59,7 +60,8 @@ export class SimulatedHost extends Host {
     this.disk.root.make('node', node);
     this.disk.root.sync();
     const { actor, instance } = member;
-    const identity: NodeIdentity = { actor, instance, secret: '', bootCounter: 0, boots: [] };
+    const format = guardFormatOf(SUPPORTED_VERSIONS.highest);
+    const identity: NodeIdentity = { format, actor, instance, secret: '', bootCounter: 0, boots: [] };
     this.folder = { path: PATH, groupsPath: `${PATH}/groups`, identity };
   }
 

@@ -39,6 +39,8 @@ export interface Disk {
   checkDatabase?(path: string, required: IndexRange): Promise<DatabaseFault | undefined>;
   /** @internal Returns a text that changes if a file with entries is written or replaced. It reads no file. */
   fingerprintDatabase?(path: string): Promise<string>;
+  /** @internal The number of keys ever put or deleted, or undefined if the database has not been flushed since. */
+  countDatabaseWrites?(path: string): Promise<number | undefined>;
   /** Whether paths refer to the host's file system, so that other threads can open them. */
   readonly isOfHost?: boolean;
   /** Without a budget, replicas keep their files open. */

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
-import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
+import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo } from './format.js';
 import { parseLogFile } from './log-format.js';
 
@@ -20,27 +20,44 @@ export interface LiveTable {
  * or the manifest is unreadable, because no data can be trusted without that list.
  */
 export async function liveTables(directory: string): Promise<LiveTable[]> {
-  const tables = new Map<number, LiveTable>();
+  return [...(await readManifest(directory)).tables.values()];
+}
+
+/** See `Disk.countDatabaseWrites`. The manifest does not count the entries of a write-ahead log. */
+export async function countLevelWrites(directory: string): Promise<number | undefined> {
+  if ((await logSizesIn(directory)).some((bytes) => bytes > 0)) return undefined;
+  return (await readManifest(directory)).lastSequence;
+}
+
+interface Manifest {
+  readonly tables: Map<number, LiveTable>;
+  /** LevelDB numbers its puts and deletions consecutively, from 1. */
+  lastSequence: number;
+}
+
+async function readManifest(directory: string): Promise<Manifest> {
+  const manifest: Manifest = { tables: new Map(), lastSequence: 0 };
   try {
     const current = await readFile(join(directory, 'CURRENT'), 'latin1');
     if (!/^MANIFEST-\d+\n$/.test(current)) throw new RangeError('CURRENT does not name a manifest');
     const { records, fault } = parseLogFile(await readFile(join(directory, current.trimEnd())));
     if (fault?.kind === 'corrupt') throw new RangeError(`the manifest is corrupt at byte ${fault.offset}`);
-    for (const edit of records) applyEdit(directory, tables, new FormatReader(edit));
+    for (const edit of records) applyEdit(directory, manifest, new FormatReader(edit));
   } catch (error) {
     rethrowEnvironmentFailure(error);
     const code = systemCodeOf(error) ?? '';
     if (!(error instanceof RangeError) && !UNREADABLE.includes(code)) throw error;
     throw new FlotillaError('DATA_LOSS', `${directory} can't be opened: ${messageOf(error)}`, { cause: error });
   }
-  return [...tables.values()];
+  return manifest;
 }
 
 /** Error codes for a file that is missing, is a directory or is on an unreadable sector. */
 const UNREADABLE = ['ENOENT', 'EISDIR', 'EIO'];
 
 /** An edit is a sequence of tagged fields (see LevelDB's db/version_edit.cc). */
-function applyEdit(directory: string, tables: Map<number, LiveTable>, edit: FormatReader): void {
+function applyEdit(directory: string, manifest: Manifest, edit: FormatReader): void {
+  const { tables } = manifest;
   while (!edit.isAtEnd) {
     const field = edit.varint();
     switch (field) {
@@ -49,9 +66,11 @@ function applyEdit(directory: string, tables: Map<number, LiveTable>, edit: Form
         break;
       case 2: // write-ahead log
       case 3: // next file
-      case 4: // last sequence
       case 9: // previous write-ahead log
         edit.varint();
+        break;
+      case 4:
+        manifest.lastSequence = edit.varint();
         break;
       case 5: // compaction pointer of a level
         edit.varint();

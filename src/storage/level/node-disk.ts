@@ -2,6 +2,7 @@ import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '.
 import { checkLevelFiles } from './file-check.js';
 import { fingerprintLevelFiles } from './fingerprint.js';
 import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.js';
+import { countLevelWrites } from './manifest.js';
 import { openTableReader } from './table-reader.js';
 
 const hostDisk: Disk = {
@@ -15,6 +16,7 @@ const hostDisk: Disk = {
   openDatabase: openLevelDatabase,
   checkDatabase: checkLevelFiles,
   fingerprintDatabase: fingerprintLevelFiles,
+  countDatabaseWrites: countLevelWrites,
   openReader: openTableReader,
   databaseIsEmpty: levelDatabaseIsEmpty,
   isOfHost: true,

@@ -291,7 +291,7 @@ export class GroupStore implements StreamLog {
   private async cut(through: LogIndex): Promise<void> {
     assert(through <= this.committed, `cannot delete record ${through}: it is not known to be committed`);
     const staged = await this.log.stageRewrite(through);
-    this.begin = staged === undefined ? this.log.checkpoints.segmentStart(through) : through;
+    this.begin = staged === undefined ? await this.log.checkpoints.prepareStart(through) : through;
     await this.marker.writeBoth(this.markerAt(this.log.tail));
     await (staged === undefined ? this.log.cut(this.begin) : this.log.swap(staged, { isRewrite: true }));
   }

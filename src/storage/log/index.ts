@@ -31,7 +31,7 @@ export { moveToQuarantine, quarantineNoteName, quarantineNotePath, readQuarantin
 export { deleteAbandonedStaging, deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
 export { lostEntries, ReplicaMarkers } from './replica-markers.js';
 export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
-export { scrubRound } from './scrub-round.js';
+export { scrubPlan } from './scrub-plan.js';
 export { Scrubber } from './scrubber.js';
 export { isStagedLogCurrent, stagedPath } from './segment-swap.js';
 export { Tombstones } from './tombstones.js';

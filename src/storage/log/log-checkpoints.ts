@@ -1,5 +1,4 @@
-import { basename } from 'node:path';
-import { SerialQueue, TimeSlicer } from '../../async/index.js';
+import { runSliced, SerialQueue, TimeSlicer } from '../../async/index.js';
 import {
   type CounterSet,
   FlotillaError,
@@ -12,14 +11,8 @@ import {
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import { type Checkpoint, sha256Hex } from '../../wire/index.js';
 import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
-import {
-  type CheckpointPlace,
-  checkpointPath,
-  originOf,
-  readCheckpoint,
-  type Segment,
-  writeCheckpoint,
-} from '../segment/index.js';
+import { checkpointPath, originOf, type Segment } from '../segment/index.js';
+import { CheckpointFiles } from './checkpoint-files.js';
 import { type LogParts, positionRemovedError } from './segment-list.js';
 
 /** Manages the checkpoints of a log's segments, which determine where its prefix can be deleted. */
@@ -27,7 +20,7 @@ export class LogCheckpoints {
   private readonly parts: LogParts;
   private readonly machine: StoredMachine;
   private readonly read: GroupLog['read'];
-  /** Every segment that starts at or before this index has a checkpoint. */
+  /** Every segment that starts at or before this index has had a checkpoint, which can be rebuilt. */
   private through = logIndex(0);
   /**
    * The checkpoint of a cut point (an index up to which the log can be deleted) that lies inside a segment. It is kept
@@ -36,30 +29,40 @@ export class LogCheckpoints {
   private inner: Checkpoint | undefined;
   /** The checkpoint at the start of a truncated log, which cannot be rebuilt from records. */
   private first: IndexedState | undefined;
-  /** The indexes whose checkpoint has been written or read. Others may not exist yet. */
-  private readonly stored = new Set<LogIndex>();
-  private readonly writes = new SerialQueue();
+  private readonly files: CheckpointFiles;
+  /** Makes a purge wait for the checkpoints that are being rebuilt from unpurged records. */
+  private readonly rebuilds = new SerialQueue();
   /** The index of the erasure record that is being purged, or that was purged last. */
   private erasureIndex = logIndex(0);
   private erasedRecords: CounterSet | undefined;
   private keepsErrors = true;
-  /** The highest index that was passed to {@link at}. The Raft group may already treat it as the start of the log. */
-  private requested = 0;
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
     this.parts = parts;
     this.machine = machine;
     this.read = read;
+    this.files = new CheckpointFiles(parts);
   }
 
   /** See `GroupLog.cutPoint`. */
   cutPoint(index: LogIndex): LogIndex {
-    const start = this.segmentStart(index);
+    const start = this.affordableStart(this.segmentStart(index));
     const inner = this.inner?.before.index ?? start;
     return start < inner && inner <= index ? inner : start;
   }
 
-  /** Returns the last index at or below `index` after which a segment with a checkpoint starts. */
+  /** Falls back to a stored checkpoint if the disk has no space to rebuild the one at `index`. */
+  private affordableStart(index: LogIndex): LogIndex {
+    const { files } = this;
+    const { segments, settings } = this.parts;
+    const isStored = (segment: Segment): boolean => files.bytesOf(segment) > 0;
+    const latest = files.areSparse ? segments.all.findLast(isStored) : undefined;
+    if (latest === undefined || settings.repair.disk.hasSpaceFor(files.bytesOf(latest))) return index;
+    const stored = segments.all.findLast((segment) => segment.before.index <= index && isStored(segment));
+    return (stored ?? segments.oldest).before.index;
+  }
+
+  /** Returns the last index at or below `index` after which a segment starts whose checkpoint {@link at} can supply. */
   segmentStart(index: LogIndex): LogIndex {
     const { segments } = this.parts;
     const limit = Math.min(index, this.through);
@@ -72,8 +75,8 @@ export class LogCheckpoints {
     const { index } = origin.before;
     await removals.runRead(async () => {
       if (index <= segments.oldest.before.index) return;
-      const machine = await this.stateAt(index);
-      if (index < this.erasureIndex) machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors);
+      const machine = await this.rebuilding(() => this.stateAt(index));
+      this.purgeState(machine);
       if (index > segments.oldest.before.index) this.inner = { state: machine.encode(), ...origin };
     });
   }
@@ -89,22 +92,26 @@ export class LogCheckpoints {
     this.keepsErrors = keepsErrors;
     if (this.inner !== undefined && this.inner.before.index < erasureIndex) {
       const machine = this.machine.decode(this.inner.state);
-      if (machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) === true)
-        this.inner = { ...this.inner, state: machine.encode() };
+      if (this.purgeState(machine)) this.inner = { ...this.inner, state: machine.encode() };
     }
     if (index === 0 || index >= erasureIndex) return;
     if (index > this.through)
       throw new FlotillaError('NOT_READY', `the checkpoint of ${segment.directory} is not written yet`);
-    const machine = await this.parts.removals.runRead(() => this.stateAt(index));
-    if (machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) !== true) return;
-    const state = machine.encode();
-    if (this.first?.index === index) this.first = { index, state };
-    await this.write(segment, state);
+    await this.rebuilding(async () => {
+      if (this.files.isThinned(segment) || index < this.parts.segments.oldest.before.index) return;
+      const machine = await this.stateAt(index);
+      if (this.purgeState(machine)) await this.store(segment, machine);
+    });
+  }
+
+  private purgeState(machine: StateMachine): boolean {
+    if (machine.appliedIndex >= this.erasureIndex) return false;
+    return machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) === true;
   }
 
   /** @internal Whether a segment may be merged into the previous one, which removes its checkpoint. */
   isDispensable({ before }: Segment): boolean {
-    return before.index > this.requested && before.index <= this.through;
+    return before.index > this.files.pinnedThrough && before.index <= this.through;
   }
 
   innerAt(index: LogIndex): Checkpoint | undefined {
@@ -114,7 +121,7 @@ export class LogCheckpoints {
   /** Drops the in-memory state that is obsolete now that the log starts after `through`. */
   cut(through: LogIndex): void {
     if (this.inner !== undefined && this.inner.before.index <= through) this.inner = undefined;
-    for (const index of this.stored) if (index < through) this.stored.delete(index);
+    this.files.cut(through);
   }
 
   /**
@@ -127,7 +134,7 @@ export class LogCheckpoints {
     const { index } = oldest.before;
     if (settings.disk.checkDatabase === undefined || index === 0 || this.first?.index === index) return;
     // The scrub reports a checkpoint that cannot be read.
-    const state = await readCheckpoint(settings.disk, oldest).catch(() => undefined);
+    const state = await this.files.read(oldest).catch(() => undefined);
     this.first = state && { index, state };
   }
 
@@ -136,55 +143,73 @@ export class LogCheckpoints {
    * the records in between.
    */
   async scrub(segment: Segment, pace: Pace): Promise<void> {
-    const { segments, removals, settings } = this.parts;
+    const { files } = this;
+    const { segments, settings } = this.parts;
     const { observer } = settings.repair;
     const { index } = segment.before;
-    const isKnown = this.stored.has(index) || segment === segments.oldest;
-    if (index === 0 || (!isKnown && index > this.through)) return;
-    const found = await unlessCorrupt(readCheckpoint(settings.disk, segment));
-    if (found !== undefined) {
-      this.stored.add(index);
-      return await pace(found.byteLength);
-    }
-    if (segment.isRetired) return;
-    const path = checkpointPath(segment.directory);
+    if (index === 0 || (files.bytesOf(segment) === 0 && index > this.through)) return;
+    const found = await unlessCorrupt(files.read(segment));
+    if (found !== undefined) return await pace(found.byteLength);
     // No checkpoint is due for a segment that is started exactly at the recovered commit index.
-    const isDamaged = isKnown || (await settings.disk.list(segment.directory)).includes(basename(path));
+    const isDamaged = segment === segments.oldest || (await files.isExpected(segment));
+    if (segment.isRetired || !(isDamaged || this.isRequired(segment))) return;
+    const path = checkpointPath(segment.directory);
+    // Retention may just have rebuilt a thinned checkpoint.
+    if (files.areSparse && (await unlessCorrupt(files.read(segment))) !== undefined) return;
     if (isDamaged) observer.fileDamaged?.(path, 'it is corrupt, missing or outdated');
     try {
-      const state = await removals.runRead(() => this.rebuilt(index));
-      if (segment.isRetired) return;
-      await this.write(segment, state);
-      if (isDamaged) observer.fileRepaired?.(path);
+      await this.rebuilding(async () => {
+        const machine = await this.rebuilt(index);
+        if (!segment.isRetired) await this.store(segment, machine);
+      });
+      if (isDamaged && !segment.isRetired) observer.fileRepaired?.(path);
     } catch (error) {
       if (!segment.isRetired) observer.fileNotRepaired?.(path, messageOf(error));
       throw error;
     }
   }
 
-  private async rebuilt(index: LogIndex): Promise<Uint8Array> {
-    if (this.first?.index === index) return this.first.state;
+  /** A start needs the newest checkpoint, or the one before if that is corrupt. */
+  private isRequired({ tail }: Segment): boolean {
+    return !this.files.areSparse || tail.index >= this.segmentStart(this.through);
+  }
+
+  /** Returns the state at the start of a segment without reading that segment's checkpoint. */
+  private async rebuilt(index: LogIndex): Promise<StateMachine> {
+    if (this.first?.index === index) return this.machine.decode(this.first.state);
     if (index <= this.parts.segments.oldest.before.index)
       throw new FlotillaError('DATA_LOSS', 'the records before it were deleted');
     const state = await this.stateAt(logIndex(index - 1));
     await this.replay(state, index);
-    return state.encode();
+    return state;
   }
 
-  /** See `GroupLog.checkpointAt`. */
+  /** See `GroupLog.checkpointAt`. If a segment starts after `index`, it has a valid checkpoint file afterwards. */
   async at(index: LogIndex): Promise<Checkpoint> {
-    const { segments, removals, settings } = this.parts;
-    this.requested = Math.max(this.requested, index);
-    return await removals.runRead(async () => {
-      const inner = this.innerAt(index);
-      if (inner !== undefined) return inner;
+    const { segments, removals } = this.parts;
+    this.files.pinnedThrough = Math.max(this.files.pinnedThrough, index);
+    const find = (): Segment => {
       const segment = segments.lastWhere(({ before }) => before.index <= index);
       if (segment?.before.index !== index) throw positionRemovedError(index, (this.inner ?? segments.oldest).before);
-      // Prefer the stored checkpoint, because rebuilding a large state from earlier ones is slow.
-      const found = await unlessDataLoss(readCheckpoint(settings.disk, segment));
-      const state = found === undefined ? (await this.stateAt(index)).encode() : Uint8Array.from(found);
-      return { ...originOf(segment.header), state };
+      return segment;
+    };
+    return await removals.runRead(async () => {
+      const inner = this.innerAt(index);
+      if (inner !== undefined && this.segmentStart(index) !== index) return inner;
+      const segment = find();
+      const found = index === 0 ? this.machine.initial().encode() : await unlessDataLoss(this.files.read(segment));
+      const state = found ?? (await this.rebuilding(async () => this.store(find(), await this.stateAt(index))));
+      return { ...originOf(segment.header), state: Uint8Array.from(state) };
     });
+  }
+
+  /** Like {@link segmentStart}, and makes sure that the log can start there. */
+  async prepareStart(index: LogIndex): Promise<LogIndex> {
+    const { files } = this;
+    const start = this.segmentStart(index);
+    const isStored = start <= files.pinnedThrough && files.bytesOf(this.parts.segments.beginningAfter(start)) > 0;
+    if (files.areSparse && !isStored) await this.at(start);
+    return start;
   }
 
   /**
@@ -192,12 +217,11 @@ export class LogCheckpoints {
    * scrub verifies those between the first and the newest.
    */
   async recover(index: LogIndex): Promise<StateMachine> {
-    const { segments, settings } = this.parts;
-    if (segments.oldest.before.index > 0) await readCheckpoint(settings.disk, segments.oldest);
+    const { oldest } = this.parts.segments;
+    if (oldest.before.index > 0) await this.files.read(oldest);
     await this.keepFirst();
-    const state = await this.stateAt(index);
     this.through = index;
-    return state;
+    return await this.stateAt(index);
   }
 
   /** See `GroupLog.checkpointDue`. */
@@ -214,8 +238,14 @@ export class LogCheckpoints {
     const segment = this.parts.segments.lastWhere(({ before }) => before.index <= index);
     // A rewrite may have merged the segment while its checkpoint was being encoded.
     if (segment?.before.index !== index) return;
-    await this.write(segment, state);
+    await this.files.write(segment, state);
     this.through = index;
+    await this.files.thinNewest(index);
+  }
+
+  /** Deletes the checkpoints that the log can do without. */
+  thin(): Promise<void> {
+    return this.files.thinAll(this.through);
   }
 
   /** Resets the state after the log was replaced by one that starts with a checkpoint at `index`. */
@@ -226,33 +256,37 @@ export class LogCheckpoints {
 
   /**
    * Returns the machine state at a committed index, by loading the newest valid checkpoint at or before it and
-   * replaying the later records. Rebuilds missing or corrupt checkpoints along the way. Throws DATA_LOSS if it needs
-   * the checkpoint at the start of the log and that is lost, because it cannot be rebuilt.
+   * replaying the later records. Along the way, it rebuilds the checkpoints that should exist. Throws DATA_LOSS if it
+   * needs the checkpoint at the start of the log and that is lost, because it cannot be rebuilt.
    */
   private async stateAt(index: LogIndex): Promise<StateMachine> {
-    const [first, ...later] = this.parts.segments.all.filter(({ before }) => before.index <= index);
-    const corrupt: CheckpointPlace[] = [];
-    let state: StateMachine | undefined;
-    for (const place of later.reverse()) {
-      state = await unlessDataLoss(this.decodedAt(place));
-      if (state !== undefined) break;
-      corrupt.unshift(place);
+    const { files } = this;
+    const { segments } = this.parts;
+    const earlier = segments.all.filter(({ before }) => before.index <= index);
+    const lacking: Segment[] = [];
+    for (const segment of earlier.toReversed()) {
+      const reading = this.decodedAt(segment);
+      const state = await (segment === earlier[0] ? reading : unlessDataLoss(reading));
+      if (state === undefined) {
+        lacking.unshift(segment);
+        continue;
+      }
+      let [gapBytes, stateBytes] = [segment.bytes, files.bytesOf(segment)];
+      for (const next of lacking) {
+        await this.replay(state, next.before.index);
+        gapBytes += next.bytes;
+        if (this.isRequired(next) || gapBytes > LIMITS.checkpointSpacing * stateBytes || (await files.isExpected(next)))
+          [gapBytes, stateBytes] = [next.bytes, (await this.store(next, state)).byteLength];
+      }
+      await this.replay(state, index);
+      return state;
     }
-    state ??= await this.decodedAt(present(first, `no checkpoint before record ${index + 1}`));
-    for (const place of corrupt) {
-      await this.replay(state, place.before.index);
-      await this.write(place, state.encode());
-    }
-    await this.replay(state, index);
-    return state;
+    throw positionRemovedError(index, segments.oldest.before);
   }
 
-  private async decodedAt(place: CheckpointPlace): Promise<StateMachine> {
+  private async decodedAt(segment: Segment): Promise<StateMachine> {
     // The state before record 1 is always the initial state.
-    if (place.before.index === 0) return this.machine.initial();
-    const state = await readCheckpoint(this.parts.settings.disk, place);
-    this.stored.add(place.before.index);
-    return this.machine.decode(state);
+    return segment.before.index === 0 ? this.machine.initial() : this.machine.decode(await this.files.read(segment));
   }
 
   private async replay(state: StateMachine, through: LogIndex): Promise<void> {
@@ -268,10 +302,18 @@ export class LogCheckpoints {
     }
   }
 
-  /** Writes are serialized, because two writes of the same checkpoint would share a temporary file. */
-  private async write(place: CheckpointPlace, state: Uint8Array): Promise<void> {
-    const { removals, settings } = this.parts;
-    await this.writes.run(() => removals.runWrite(() => writeCheckpoint(settings.disk, place, state)));
-    this.stored.add(place.before.index);
+  private rebuilding<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.rebuilds.run(() => this.parts.removals.runRead(work));
+  }
+
+  /** Purges the state first, because a running purge may already have passed this segment. */
+  private async store(segment: Segment, machine: StateMachine): Promise<Uint8Array> {
+    const { index } = segment.before;
+    this.purgeState(machine);
+    const steps = machine.encodeInSteps?.();
+    const state = steps ? await runSliced(new TimeSlicer(this.parts.settings.clock), steps) : machine.encode();
+    if (this.first?.index === index) this.first = { index, state };
+    await this.files.write(segment, state);
+    return state;
   }
 }

@@ -1,11 +1,12 @@
 import { dirname, join } from 'node:path';
 import { runSliced } from '../../async/index.js';
-import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { BlankAudit, PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import { bytesToOpen, type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
 import type { Segment } from '../segment/index.js';
 import { planMerges, type SegmentRun } from './merge-plan.js';
+import { readAhead } from './read-ahead.js';
 import type { SegmentedLog } from './segmented-log.js';
 
 /**
@@ -65,9 +66,12 @@ export class LogPurge implements StoredPurge {
     if (stored?.incarnation !== purge.incarnation) return purge;
     purge.recordErasure(stored.through);
     const retained = stored.witnesses.filter(([index]) => index > log.parts.segments.oldest.before.index);
+    const fingerprints = await readAhead(retained, ([index]) =>
+      purge.fingerprintOf(log.parts.segments.containing(index)),
+    );
     const witnesses: Witness[] = [];
-    for (const witness of retained) {
-      const verified = await purge.verify(witness);
+    for (const [at, witness] of retained.entries()) {
+      const verified = await purge.verify(witness, fingerprints[at]);
       if (verified === undefined) return purge;
       witnesses.push(verified);
     }
@@ -79,9 +83,8 @@ export class LogPurge implements StoredPurge {
   }
 
   /** Returns the witness with its current fingerprint, or undefined if its record is no longer purged. */
-  private async verify(witness: Witness): Promise<Witness | undefined> {
+  private async verify(witness: Witness, fingerprint: string | undefined): Promise<Witness | undefined> {
     const [index, purgedBy, known] = witness;
-    const fingerprint = await this.fingerprintOf(this.log.parts.segments.containing(index));
     if (fingerprint !== undefined && fingerprint === known) return witness;
     const records = await unlessDataLoss(this.log.read(index, index, 1));
     // A corrupt segment needs no purge, because it is repaired from peers that have applied the erasure.
@@ -120,10 +123,13 @@ export class LogPurge implements StoredPurge {
         (segment) => segment.before.index < erased.through && this.checked.get(segment) !== erased.through,
       );
     this.recordErasure(erased.through);
+    await this.writing(log.checkpoints.thin());
     const mayJoin = (segment: Segment): boolean => pacing.mayMerge === true && log.checkpoints.isDispensable(segment);
     do {
-      for (const run of planMerges(unchecked(), log.parts.settings.segmentBytes, mayJoin))
+      for (const run of planMerges(unchecked(), log.parts.settings.segmentBytes, mayJoin)) {
+        if (pacing.slices.isDue) await pacing.slices.next();
         await pacing.step(() => this.writing(this.purgeRun(run, erased, pacing)));
+      }
       // A repair or a rewrite by retention may have copied unpurged records into a new segment.
       await this.node.removeJournal();
       await log.repairs.settled;
@@ -173,26 +179,39 @@ export class LogPurge implements StoredPurge {
     // record. It may have had to keep the webhook errors.
     const { through, erasesErrorsFrom = 0 } = erased;
     const keepsErrors = through < erasesErrorsFrom;
-    const isNew = tail.index > this.through || (this.through < erasesErrorsFrom && !keepsErrors);
+    const cleanThrough = this.through < erasesErrorsFrom && !keepsErrors ? 0 : this.through;
+    const isNew = tail.index > cleanThrough;
     const hasLinks = erased.hasLinks?.(before.index, tail.index) === true;
     const hasEvents = erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1);
-    const mayHoldErased = isNew || hasLinks || hasEvents || erased.recurring?.overlaps(before.index + 1, tail.index);
+    const isListed = hasLinks || hasEvents || erased.recurring?.overlaps(before.index + 1, tail.index) === true;
     // Every checkpoint after a schedule's record repeats its event.
-    if (!mayHoldErased && !erased.recurring?.overlaps(1, before.index)) return false;
+    if (!isNew && !isListed && !erased.recurring?.overlaps(1, before.index)) return false;
     this.requireSpace(0);
     await this.log.checkpoints.purge(segment, through, erased.recurring, keepsErrors);
-    if (!mayHoldErased) return false;
-    return (isNew && this.mayHoldTruncated(segment)) || (await this.holdsErased(segment, erased, pacing));
+    if (isNew && (await this.mayHoldTruncated(segment))) return true;
+    if (hasEvents && (await this.holdsFirstErased(segment, erased, pacing))) return true;
+    return (isListed || segment.quotingIndex > cleanThrough) && (await this.holdsErased(segment, erased, pacing));
   }
 
   /**
    * Whether a segment's LevelDB files may still contain records that were truncated from the log. A truncation happens
-   * shortly before the start of a term.
+   * shortly before the start of a term, and leaves a database with more writes than records.
    */
-  private mayHoldTruncated(segment: Segment): boolean {
-    const following = this.log.parts.segments.following(segment);
-    const starts = [...segment.termStarts, ...(following?.termStarts ?? [])];
-    return starts.some(({ index }) => index > Math.max(1, this.through));
+  private async mayHoldTruncated(segment: Segment): Promise<boolean> {
+    const { segments, settings } = this.log.parts;
+    const starts = [...segment.termStarts, ...(segments.following(segment)?.termStarts ?? [])];
+    if (!starts.some(({ index }) => index > Math.max(1, this.through))) return false;
+    if (!segment.isSealed) return true;
+    // If the files are unreadable, the rewrite reports or repairs that.
+    const writes = await settings.disk.countDatabaseWrites?.(segment.database.path).catch(() => undefined);
+    return writes !== segment.tail.index - segment.before.index;
+  }
+
+  /** Looks up one erased event, which usually saves reading a segment before it is rewritten. */
+  private async holdsFirstErased({ before }: Segment, erased: RecordPurge, { slices }: PurgePacing): Promise<boolean> {
+    const index = await this.log.indexOfCounter(counter(erased.counters.firstFrom(before.nextCounter)));
+    const [record] = index === undefined ? [] : await this.log.read(index, index, 1);
+    return record !== undefined && (await runSliced(slices, erased.purging(record))) !== record;
   }
 
   /**

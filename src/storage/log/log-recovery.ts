@@ -17,6 +17,7 @@ import {
   segmentSequenceOf,
 } from '../segment/index.js';
 import { type JournaledRecords, journaledAfter } from './journal-file.js';
+import { readAhead } from './read-ahead.js';
 
 /**
  * Identifies a record that the log is known to contain. It is stored outside the log, because LevelDB may open cleanly
@@ -86,10 +87,21 @@ export async function recoverLog(
   const termStarts: TermStart[] = [];
   const memberships: IndexedMembership[] = [{ index: membershipIndex, membership }];
   let tail = begin;
+  const footers = await readAhead(found.segments, async ({ directory }) => {
+    const footer = await unlessDataLoss(readFooter(disk, directory));
+    // Landmarks are most of a footer, and are read again when a search needs them.
+    return footer && { ...footer, landmarks: [] };
+  });
   try {
     for (const [position, each] of found.segments.entries()) {
       requireContinuation(tail, each, oldest.header);
-      const { segment, summary } = await openSegment(each, found.segments[position + 1], known, settings);
+      const { segment, summary } = await openSegment(
+        each,
+        footers[position],
+        found.segments[position + 1],
+        known,
+        settings,
+      );
       segments.push(segment);
       termStarts.push(...summary.termStarts);
       memberships.push(...summary.memberships);
@@ -121,10 +133,11 @@ async function findSegments(
   const names = await namesIn(disk, segmentsPath);
   for (const name of names.filter(isRemoved)) await disk.remove(join(segmentsPath, name));
   const sequences = names.flatMap((name) => segmentSequenceOf(name) ?? []).sort((a, b) => a - b);
+  const directoryOf = (sequence: number): string => join(segmentsPath, segmentName(sequence));
+  const headers = await readAhead(sequences, (sequence) => readHeader(disk, directoryOf(sequence), group, sequence));
   const found: FoundSegment[] = [];
   for (const [position, sequence] of sequences.entries()) {
-    const directory = join(segmentsPath, segmentName(sequence));
-    const header = await readHeader(disk, directory, group, sequence);
+    const [directory, header] = [directoryOf(sequence), headers[position]];
     if (header !== undefined) found.push({ directory, header });
     // A segment that is opened in advance has no header until just before its first record.
     else if (position === sequences.length - 1 && (await disk.databaseIsEmpty(databasePath(directory))))
@@ -163,7 +176,7 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
 }
 
 /**
- * Opens a segment. For a sealed one, reads only the footer, unless that is missing after a crash or corrupt. It is then
+ * Opens a segment. For a sealed one, uses only the footer, unless that is missing after a crash or corrupt. It is then
  * rebuilt from the records.
  *
  * The last segment has a footer after a crash between sealing it and starting the next, or during a truncation. The
@@ -171,12 +184,12 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
  */
 async function openSegment(
   { directory, header }: FoundSegment,
+  footer: ContentsSummary | undefined,
   next: FoundSegment | undefined,
   { marker, journaled }: KnownEnd,
   settings: DatabaseSettings,
 ): Promise<{ segment: Segment; summary: ContentsSummary }> {
   const isYoungest = next === undefined;
-  const footer = await unlessDataLoss(readFooter(settings.disk, directory));
   if (footer !== undefined && !isYoungest)
     return { segment: Segment.existing(directory, header, settings, footer), summary: footer };
   const segment = Segment.existing(directory, header, settings);

@@ -25,6 +25,7 @@ export interface ScrubbedLog extends LogParts {
 
 /** A header or footer is charged to the rate limit as one page. */
 const PAGE_BYTES = 4096;
+const NEWEST_SEGMENTS = 8;
 
 /** Provides the scrub steps for one log. */
 export class LogScrub {
@@ -36,27 +37,42 @@ export class LogScrub {
     this.log = log;
   }
 
-  /** Checks the files that a running node rarely reads but needs at its next start. */
-  *metadata(): Generator<ScrubStep> {
-    const { segments, checkpoints } = this.log;
-    for (const segment of [...segments.all]) {
-      yield this.step(segment, () => this.checkHeader(segment));
-      yield this.step(segment, (pace) => this.checkFooter(segment).then(() => pace(2 * PAGE_BYTES)));
-    }
+  /** Checks the files at both ends of the log, which a running node rarely reads but needs at its next start. */
+  *ends(): Generator<ScrubStep> {
+    const { segments } = this.log;
+    for (const segment of this.endSegments) yield* this.headerAndFooter(segment);
     yield this.step(segments.newest, (pace) => this.checkOpen(segments.newest, pace));
     // Oldest first, because a checkpoint is rebuilt from the one before it.
-    for (const segment of [...segments.all]) yield this.step(segment, (pace) => checkpoints.scrub(segment, pace));
+    for (const segment of this.endSegments) yield this.checkpoint(segment);
   }
 
-  *records(): Generator<ScrubStep> {
-    for (const segment of this.log.segments.all.filter(({ isSealed }) => isSealed))
-      yield this.step(segment, (pace) => this.checkSealed(segment, pace));
+  /** Checks the records, and if `withFiles`, the files that {@link ends} leaves out. */
+  *history(withFiles: boolean): Generator<ScrubStep> {
     const { segments, repairs } = this.log;
+    const { endSegments } = this;
+    for (const segment of segments.all.filter(({ isSealed }) => isSealed)) {
+      if (withFiles && !endSegments.includes(segment))
+        yield* [this.checkpoint(segment), ...this.headerAndFooter(segment)];
+      yield this.step(segment, (pace) => this.checkSealed(segment, pace));
+    }
     const { newest } = segments;
     if (repairs.erasureIndex === 0) return;
     // The open segment holds purged records if the replica has received them from a peer.
     yield this.step(newest, (pace) => this.checkRecords(newest, repairs.erasureIndex, pace));
     yield async () => this.audit?.start();
+  }
+
+  private get endSegments(): Segment[] {
+    return this.log.segments.all.filter((_, at, all) => at === 0 || at >= all.length - NEWEST_SEGMENTS);
+  }
+
+  private *headerAndFooter(segment: Segment): Generator<ScrubStep> {
+    yield this.step(segment, () => this.checkHeader(segment));
+    yield this.step(segment, (pace) => this.checkFooter(segment).then(() => pace(2 * PAGE_BYTES)));
+  }
+
+  private checkpoint(segment: Segment): ScrubStep {
+    return this.step(segment, (pace) => this.log.checkpoints.scrub(segment, pace));
   }
 
   private step(segment: Segment, run: ScrubStep): ScrubStep {

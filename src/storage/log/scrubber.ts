@@ -6,11 +6,19 @@ import type { RepairObserver } from '../segment/index.js';
 /** Verifies some files and repairs them. A failed step does not prevent the next one. */
 export type ScrubStep = (pace: Pace) => Promise<void>;
 
+export interface ScrubPlan {
+  /** The steps that start each round. Their cost does not depend on the length of the logs. */
+  everyRound(): Iterable<ScrubStep>;
+  /** All other steps. One pass over them can take many rounds. */
+  history(): Iterable<ScrubStep>;
+  /** The total size of the node's records. */
+  logBytes(): number;
+}
+
 export interface ScrubberOptions {
   readonly clock: Clock;
   readonly observer: RepairObserver;
-  /** Returns the steps of one round. */
-  readonly steps: () => Iterable<ScrubStep>;
+  readonly plan: ScrubPlan;
 }
 
 /**
@@ -22,7 +30,10 @@ export class Scrubber {
   private timer: Timer | undefined;
   private wake: () => void = () => undefined;
   private running: Promise<void> = Promise.resolve();
-  private roundBytes = 0;
+  /** How much of the history this round may still read. */
+  private leftBytes = 0;
+  /** Where a long pass starts, from 0 to 1. It varies, so that frequent restarts do not repeat the same part. */
+  private startShare = 0;
   private stopped = false;
 
   constructor(options: ScrubberOptions) {
@@ -30,7 +41,8 @@ export class Scrubber {
   }
 
   start(): void {
-    this.scheduleRound(LIMITS.scrubDelayMs);
+    this.startShare = (this.options.clock.utcMs() % 1000) / 1000;
+    this.schedulePass(LIMITS.scrubDelayMs);
   }
 
   /** Resolves when the read in flight has finished. */
@@ -41,37 +53,59 @@ export class Scrubber {
     return this.running;
   }
 
-  private scheduleRound(delayMs: number): void {
+  private schedulePass(delayMs: number): void {
     this.timer = this.options.clock.after(delayMs, () => {
-      this.running = this.round();
+      this.running = this.pass();
     });
   }
 
-  private async round(): Promise<void> {
-    this.roundBytes = 0;
-    for (const step of this.options.steps()) {
+  private async pass(): Promise<void> {
+    const { plan } = this.options;
+    await this.startRound();
+    const steps = [...plan.history()];
+    const start = plan.logBytes() > this.leftBytes ? Math.floor(this.startShare * steps.length) : 0;
+    await this.run([...steps.slice(start), ...steps.slice(0, start)], (bytes) => this.paceHistory(bytes));
+    if (!this.stopped) this.schedulePass(LIMITS.scrubPauseMs);
+  }
+
+  private async startRound(): Promise<void> {
+    const { plan } = this.options;
+    this.leftBytes = Math.max(LIMITS.scrubRoundBytes, plan.logBytes() / LIMITS.scrubRoundsMax);
+    await this.run(plan.everyRound(), (bytes) => this.pace(bytes));
+  }
+
+  private async run(steps: Iterable<ScrubStep>, pace: Pace): Promise<void> {
+    for (const step of steps) {
       if (this.stopped) return;
       try {
-        await step((bytes) => this.pace(bytes));
+        await step(pace);
       } catch (error) {
         // Expected errors are ignored: corruption has already been reported, and a file that cannot be used now is
-        // checked in the next round.
+        // checked again later.
         if (!(error instanceof FlotillaError) && systemCodeOf(error) === undefined) throw error;
       }
     }
-    const pauseMs = Math.max(LIMITS.scrubPauseMs, (this.roundBytes / 2 ** 30) * LIMITS.scrubPauseMsPerGiB);
-    if (!this.stopped) this.scheduleRound(pauseMs);
   }
 
-  private async pace(bytes: number): Promise<void> {
-    if (bytes > 0 && !this.stopped) {
-      this.roundBytes += bytes;
-      this.options.observer.scrubbed(bytes);
+  private async paceHistory(bytes: number): Promise<void> {
+    await this.pace(bytes);
+    this.leftBytes -= bytes;
+    if (this.leftBytes > 0) return;
+    await this.sleep(LIMITS.scrubPauseMs);
+    await this.startRound();
+  }
+
+  private pace(bytes: number): Promise<void> {
+    if (bytes > 0 && !this.stopped) this.options.observer.scrubbed(bytes);
+    return this.sleep((1000 * bytes) / LIMITS.scrubBytesPerSecond);
+  }
+
+  private async sleep(durationMs: number): Promise<void> {
+    if (durationMs > 0 && !this.stopped)
       await new Promise<void>((resolve) => {
         this.wake = resolve;
-        this.timer = this.options.clock.after((1000 * bytes) / LIMITS.scrubBytesPerSecond, resolve);
+        this.timer = this.options.clock.after(durationMs, resolve);
       });
-    }
     if (this.stopped) throw new FlotillaError('SHUTTING_DOWN', 'the scrub has stopped');
   }
 }

@@ -1,6 +1,7 @@
 import { type Counter, firstWhere, type LogIndex, type Term } from '../../base/index.js';
 import type { TermStart } from '../../raft/index.js';
 import { decodeMembership, type IndexedMembership, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { mayQuoteEvents } from './quoting-records.js';
 
 /** A sparse index entry, from which a search by counter, time or size starts. */
 export interface Landmark {
@@ -27,6 +28,11 @@ export interface ContentsSummary {
   /** The configuration records in this segment. */
   readonly memberships: readonly IndexedMembership[];
   readonly landmarks: readonly Landmark[];
+  /**
+   * No record after this index satisfies `mayQuoteEvents`, so a purge need not search there. Releases before 0.5.0
+   * neither write nor use it.
+   */
+  readonly quotingIndex?: number | undefined;
 }
 
 /** The term of a record in the segment that starts after `before`. */
@@ -46,9 +52,11 @@ export class SegmentContents implements ContentsSummary {
   readonly termStarts: TermStart[];
   readonly memberships: IndexedMembership[];
   readonly landmarks: Landmark[];
+  quotingIndex: number;
   private bytesSinceLandmark: number;
 
-  constructor({ tail, bytes, eventBytes, termStarts, memberships, landmarks }: ContentsSummary) {
+  constructor({ tail, bytes, eventBytes, termStarts, memberships, landmarks, quotingIndex }: ContentsSummary) {
+    this.quotingIndex = quotingIndex ?? tail.index;
     this.tail = tail;
     this.bytes = bytes;
     this.eventBytes = eventBytes;
@@ -61,7 +69,15 @@ export class SegmentContents implements ContentsSummary {
 
   /** Returns the summary of an empty segment that starts after `tail`. */
   static empty(tail: LogTail): SegmentContents {
-    return new SegmentContents({ tail, bytes: 0, eventBytes: 0, termStarts: [], memberships: [], landmarks: [] });
+    return new SegmentContents({
+      tail,
+      bytes: 0,
+      eventBytes: 0,
+      termStarts: [],
+      memberships: [],
+      landmarks: [],
+      quotingIndex: 0,
+    });
   }
 
   add(record: LogRecord): void {
@@ -75,6 +91,7 @@ export class SegmentContents implements ContentsSummary {
     this.bytesSinceLandmark += bytes.byteLength;
     this.bytes += bytes.byteLength;
     if (record.kind === 'events') this.eventBytes += bytes.byteLength;
+    if (mayQuoteEvents(record)) this.quotingIndex = index;
     this.tail = tailAfter(record);
   }
 

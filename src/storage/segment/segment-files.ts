@@ -2,14 +2,21 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError, type GroupId } from '../../base/index.js';
 import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../wire/index.js';
-import { type Disk, readCheckedFile, readCheckedFileAndRest, replaceCheckedFile } from '../disk/index.js';
+import {
+  type Disk,
+  decodeChecked,
+  readCheckedFile,
+  readCheckedFileAndRest,
+  replaceCheckedFile,
+  unlessCorrupt,
+} from '../disk/index.js';
 import type { ContentsSummary } from './segment-contents.js';
 
 /**
  * A segment is a directory whose name is its sequence in ten digits:
  *
  *     header      the log position before the segment; written before its first record
- *     checkpoint  the machine state at that position; written once all earlier records are committed
+ *     checkpoint  the machine state at that position; written once all earlier records are committed; may be thinned
  *     db/         LevelDB: index (8 bytes, big-endian) → record
  *     footer      a summary of the records; present if a later segment exists
  *     namespaces  the namespace index of earlier releases; deleted by the scrub
@@ -68,8 +75,8 @@ export async function readHeader(
 }
 
 export async function writeFooter(disk: Disk, directory: string, summary: ContentsSummary): Promise<void> {
-  const { tail, bytes, eventBytes, termStarts, memberships, landmarks } = summary;
-  const footer: ContentsSummary = { tail, bytes, eventBytes, termStarts, memberships, landmarks };
+  const { tail, bytes, eventBytes, termStarts, memberships, landmarks, quotingIndex } = summary;
+  const footer: ContentsSummary = { tail, bytes, eventBytes, termStarts, memberships, landmarks, quotingIndex };
   await replaceCheckedFile(disk, footerPath(directory), footer);
 }
 
@@ -115,6 +122,16 @@ export async function writeCheckpoint(
     stateChecksum: crc32(state),
   };
   await replaceCheckedFile(disk, checkpointPath(directory), content, Uint8Array.from(state));
+}
+
+/** More than the two lines that precede the state. */
+const CHECKPOINT_HEAD_BYTES = 512;
+
+/** Returns the size of the state without verifying it, or undefined if the file is missing or its start is corrupt. */
+export async function readCheckpointBytes(disk: Disk, { directory }: CheckpointPlace): Promise<number | undefined> {
+  const file = await disk.openFile(checkpointPath(directory));
+  const head = file && (await unlessCorrupt(file.read(CHECKPOINT_HEAD_BYTES).finally(() => file.close())));
+  return head && decodeChecked<CheckpointFile>(head)?.content.stateBytes;
 }
 
 /** Returns the encoded state. Throws DATA_LOSS if the checkpoint is missing, corrupt or from another log position. */

@@ -44,7 +44,7 @@ export function stopAtCorruption(records: readonly LogRecord[], error: unknown):
 }
 
 /** The part of a sealed segment's summary that stays in memory. The footer's other lists would use too much memory. */
-type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts'>;
+type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts' | 'quotingIndex'>;
 
 /**
  * Consecutive records of a Raft group's log, stored in a separate LevelDB. The last segment is open for writes, and its
@@ -121,6 +121,11 @@ export class Segment {
 
   get termStarts(): Sealed['termStarts'] {
     return this.contents.termStarts;
+  }
+
+  /** See `ContentsSummary.quotingIndex`. */
+  get quotingIndex(): number {
+    return this.contents.quotingIndex ?? this.tail.index;
   }
 
   /** The total size of the records written to the segment. */
@@ -391,8 +396,8 @@ export class Segment {
   }
 }
 
-function sealedOf({ tail, bytes, eventBytes, termStarts }: Sealed): Sealed {
-  return { tail, bytes, eventBytes, termStarts };
+function sealedOf({ tail, bytes, eventBytes, termStarts, quotingIndex }: Sealed): Sealed {
+  return { tail, bytes, eventBytes, termStarts, quotingIndex };
 }
 
 /** The read size of a search. It covers the records between two landmarks, unless one record is larger. */

@@ -3,33 +3,51 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { LIMITS } from '../../../src/base/index.js';
 import { type Clock, systemClock } from '../../../src/raft-group/index.js';
-import { Scrubber } from '../../../src/storage/log/index.js';
+import { Scrubber, type ScrubStep } from '../../../src/storage/log/scrubber.js';
 import { UNOBSERVED } from '../../../src/storage/segment/index.js';
 
-const [MIB, GIB, HOUR_MS] = [2 ** 20, 2 ** 30, 3_600_000];
-
-test('the pause after a round of the scrub grows with the bytes that it has read', async () => {
+/** Returns the files that the first four rounds read. Each file is half of a normal round. */
+async function roundsOver(files: number, startedMs = 0): Promise<number[][]> {
   const timers: { delayMs: number; run: () => void }[] = [];
   const clock: Clock = {
     ...systemClock,
+    utcMs: () => startedMs,
     after(delayMs, run) {
       timers.push({ delayMs, run });
       return { cancel: () => undefined };
     },
   };
-  let fileBytes = 0;
-  new Scrubber({
-    clock,
-    observer: UNOBSERVED,
-    steps: () => [(pace) => pace(fileBytes), (pace) => pace(fileBytes)],
-  }).start();
-  const pauseAfter = async (bytes: number): Promise<number> => {
-    fileBytes = bytes / 2;
-    // One timer starts the round, and one follows each file.
-    for (let fired = 0; fired < 3; fired++) await setImmediate(timers.shift()?.run());
-    return timers[0]?.delayMs ?? assert.fail('no round is planned');
+  const fileBytes = LIMITS.scrubRoundBytes / 2;
+  const rounds: number[][] = [];
+  const read =
+    (file: number): ScrubStep =>
+    (pace) => {
+      rounds.at(-1)?.push(file);
+      return pace(fileBytes);
+    };
+  const plan = {
+    everyRound: () => [async () => void rounds.push([])],
+    history: () => Array.from({ length: files }, (_, file) => read(file)),
+    logBytes: () => files * fileBytes,
   };
-  assert.equal(await pauseAfter(GIB), 3 * HOUR_MS);
-  assert.equal(await pauseAfter(50 * GIB), 150 * HOUR_MS);
-  assert.equal(await pauseAfter(MIB), LIMITS.scrubPauseMs);
+  new Scrubber({ clock, observer: UNOBSERVED, plan }).start();
+  for (let pauses = 0; pauses < 4; pauses += Number(timers[0]?.delayMs === LIMITS.scrubPauseMs))
+    await setImmediate((timers.shift() ?? assert.fail('nothing is planned')).run());
+  return rounds;
+}
+
+test('each round of the scrub reads all of a short history', async () => {
+  assert.deepEqual(await roundsOver(1, 500), [[0], [0], [0], [0]]);
+});
+
+test('each round continues with a fixed amount of a long history', async () => {
+  assert.deepEqual(await roundsOver(5), [[0, 1], [2, 3], [4], [0, 1]]);
+});
+
+test('the scrub starts elsewhere after a restart, and still reads everything', async () => {
+  assert.deepEqual(await roundsOver(5, 700), [[3, 4], [0, 1], [2], [3, 4]]);
+});
+
+test('rounds grow if a pass would take too many', async () => {
+  assert.deepEqual((await roundsOver(3 * LIMITS.scrubRoundsMax))[1], [3, 4, 5]);
 });

@@ -1,0 +1,31 @@
+import type { NodeDirectory } from '../directory/index.js';
+import type { DatabaseSettings } from '../segment/index.js';
+import type { GroupStore } from './group-store.js';
+import type { ScrubPlan } from './scrubber.js';
+
+/** Lists what the scrub of a node verifies. */
+export function scrubPlan(
+  directory: Partial<Pick<NodeDirectory, 'scrub'>>,
+  stores: () => readonly GroupStore[],
+  { disk, repair }: Pick<DatabaseSettings, 'disk' | 'repair'>,
+): ScrubPlan {
+  // A simulated disk has no files to check, only records.
+  const hasFiles = disk.checkDatabase !== undefined;
+  return {
+    *everyRound() {
+      if (hasFiles) yield async () => await directory.scrub?.(repair.observer);
+      for (const store of stores()) {
+        yield () => store.log.checkpoints.thin();
+        if (!hasFiles) continue;
+        yield (pace) => store.scrubStateFiles(pace);
+        yield* store.log.scrub.ends();
+      }
+    },
+    *history() {
+      for (const { log } of stores()) yield () => log.removeObsoleteFiles();
+      for (const { log } of stores()) yield* log.scrub.history(hasFiles);
+      if (hasFiles) for (const { indexFolder } of stores()) yield (pace) => indexFolder.scrub(pace, repair.observer);
+    },
+    logBytes: () => stores().reduce((sum, { storedBytes }) => sum + storedBytes, 0),
+  };
+}

@@ -1,0 +1,88 @@
+/** Checks which segments a purge reads and rewrites. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { CounterSet, logIndex, VERSION_7 } from '../../../src/base/index.js';
+import { nodeDisk } from '../../../src/storage/index.js';
+import type { GroupStore } from '../../../src/storage/log/index.js';
+import { readFooter, Segment, segmentName, writeFooter } from '../../../src/storage/segment/index.js';
+import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
+import { UNSLICED } from '../../../src/stream/ports.js';
+import type { LogRecord } from '../../../src/wire/index.js';
+import { filesHolding, newMarker } from '../../support/stored-markers.js';
+import { sealBatches } from '../event-records.js';
+import { append, GROUP, newNode, openNode, RecordChain, scratchDirectory, segmentsPath } from '../fixture.js';
+
+const SEGMENT_BYTES = 1000;
+const SEGMENTS = 8;
+
+type Writes = (
+  segment: number,
+  chain: RecordChain,
+  write: (record: LogRecord, after?: number) => Promise<void>,
+) => unknown;
+
+/** Segment `n` holds what `writes` adds, and then the event with the counter `n`. */
+async function filledNode(t: TestContext, writes: Writes = () => undefined): Promise<string> {
+  const dir = await scratchDirectory(t);
+  const node = await newNode(t, dir, SEGMENT_BYTES);
+  await node.directory.recordVersion(VERSION_7);
+  const chain = new RecordChain();
+  const write = (record: LogRecord, after?: number) => node.storage.persist(append([record], after));
+  for (let segment = 1; segment <= SEGMENTS; segment++) {
+    await writes(segment, chain, write);
+    const record = sealBatches(chain.tail, [{ events: [{ namespace: '/a', data: new Uint8Array(SEGMENT_BYTES) }] }]);
+    chain.records.push(record);
+    await write(record);
+  }
+  await write(chain.add({ kind: 'no-op', bytes: 0 }));
+  node.storage.group(GROUP).recordCommitIndex(chain.tail.index);
+  await node.close();
+  return dir;
+}
+
+async function purgeEvent(t: TestContext, dir: string, counter: number) {
+  const node = await openNode(t, dir, SEGMENT_BYTES);
+  const { purge, log } = node.storage.group(GROUP) as GroupStore;
+  const [reads, rewrites] = [t.mock.method(Segment.prototype, 'read').mock, t.mock.method(log.repairs, 'rewrite').mock];
+  const erased = recordPurgeOf({ through: logIndex(log.tail.index), counters: CounterSet.of([counter]) });
+  await purge?.purgeLog(erased, { slices: UNSLICED, step: (run) => run(), pace: async () => undefined });
+  await node.close();
+  return {
+    read: [...new Set(reads.calls.map((call) => (call.this as Segment).header.sequence))],
+    rewritten: rewrites.calls.map((call) => call.arguments[0].header.sequence),
+  };
+}
+
+test('the first purge of a log reads only the segments with erased events or snapshots', async (t) => {
+  const dir = await filledNode(
+    t,
+    (segment, chain, write) => segment === 6 && write(chain.add({ kind: 'attributed-snapshot', fill: 1 })),
+  );
+  assert.deepEqual(await purgeEvent(t, dir, 3), { read: [3, 6], rewritten: [3, 6] });
+});
+
+test('a purge searches a segment that an earlier release has sealed', async (t) => {
+  const dir = await filledNode(
+    t,
+    (segment, chain, write) => segment === 6 && write(chain.add({ kind: 'attributed-snapshot', fill: 1 })),
+  );
+  for (const directory of [5, 6].map((sequence) => join(segmentsPath(dir), segmentName(sequence)))) {
+    const footer = (await readFooter(nodeDisk, directory)) ?? assert.fail();
+    await writeFooter(nodeDisk, directory, { ...footer, quotingIndex: undefined });
+  }
+  assert.deepEqual(await purgeEvent(t, dir, 3), { read: [3, 5, 6], rewritten: [3, 6] });
+});
+
+test('a change of term causes a rewrite only if it truncated records', async (t) => {
+  const marker = newMarker();
+  const dir = await filledNode(t, async (segment, chain, write) => {
+    const { tail } = chain;
+    if (segment === 6)
+      await write(sealBatches(tail, [{ events: [{ namespace: `/${marker}`, data: new Uint8Array() }] }]));
+    await write(chain.add({ kind: 'no-op', bytes: 0, term: segment }), tail.index);
+  });
+  assert.notDeepEqual((await filesHolding(dir, [marker])).get(marker), []);
+  assert.deepEqual(await purgeEvent(t, dir, 3), { read: [3, 6], rewritten: [3, 6] });
+  assert.deepEqual((await filesHolding(dir, [marker])).get(marker), []);
+});
