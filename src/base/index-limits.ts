@@ -16,6 +16,10 @@ export const INDEX_LIMITS = {
   indexQuietBytes: 2 * MiB,
   /** The share of one CPU core that purging a large index run may use. */
   indexPurgeShare: 1 / 6,
+  /** The share of the main thread that converting an index may use while its stream serves requests. */
+  indexConversionShare: 1 / 3,
+  /** The uncompressed size at which a file of a run ends. A purge and a repair replace whole files. */
+  indexFileBytes: 6 * MiB,
   /** The index files that a node keeps open. */
   indexOpenFiles: 128,
   /** Background indexing starts when this many bytes of a log are not indexed. */

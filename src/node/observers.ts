@@ -74,6 +74,15 @@ export function observeStream(
         metrics.indexRebuilds.inc();
         logger.warn({ group, reason }, 'the index is corrupt; rebuilding it from the log');
       },
+      fileCorrupt: (reason) => {
+        metrics.indexRebuilds.inc();
+        logger.warn({ group, reason }, 'a file of the index is corrupt; rebuilding it from the log');
+      },
+      rebuilding: (kind, remainingEvents, progress) =>
+        logger.info(
+          { group, remainingEvents, progress },
+          `index ${kind} ${remainingEvents > 0 ? 'in progress' : 'finished'}`,
+        ),
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
     },
     schedule: {

@@ -116,7 +116,7 @@ async function verifyIndex({ path, segments = [] }: GroupView): Promise<string[]
   const index = { incarnation: first.incarnation, removedThrough: () => first.before.index };
   const fault = await findIndexFault(new UncachedIndexReader(directory), index);
   if (fault === undefined) return [];
-  return [`the index in ${directory} is corrupt (${fault}); no events are lost, and the node rebuilds it`];
+  return [`the index in ${directory} is corrupt (${fault.message}); no events are lost, and the node rebuilds it`];
 }
 
 async function quarantinedIn(groupsPath: string, names: readonly string[]): Promise<Corruption[]> {

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { recordsInDatabase } from '../../src/offline/salvage/found-records.js';
 import { piecesOfDatabase } from '../../src/storage/level/raw-scan.js';
-import { isRunName, Run } from '../../src/stream/event-index/run.js';
 import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/wire/index.js';
+import { leavesOf } from './index-leaves.js';
 
 /** A text that no compressor shortens and that occurs nowhere by chance. */
 export function newMarker(): string {
@@ -33,7 +33,7 @@ async function contentsOf(path: string): Promise<Uint8Array[]> {
   try {
     if (statSync(path).isFile()) {
       const bytes = readFileSync(path);
-      if (isRunName(path)) return [bytes, ...(await leavesOf(basename(path), bytes))];
+      if (/\.(run|part)$/.test(path)) return [bytes, ...(await indexLeavesOf(path, bytes))];
       return basename(path) === 'ballast' ? [bytes] : [bytes, ...recordsIn(bytes).flatMap(dataOf)];
     }
     if (basename(path) !== 'db') return [];
@@ -50,11 +50,9 @@ async function contentsOf(path: string): Promise<Uint8Array[]> {
   }
 }
 
-async function leavesOf(name: string, file: Buffer): Promise<Uint8Array[]> {
-  const run = await Run.open({ read: (_, at, length) => file.subarray(at, at + length) }, name);
-  const leaves: Uint8Array[] = [];
-  for await (const { bytes } of run.leaves()) leaves.push(bytes);
-  return leaves;
+function indexLeavesOf(path: string, bytes: Buffer): Promise<Uint8Array[]> {
+  const [folder, own] = [dirname(path), basename(path)];
+  return leavesOf(own, readdirSync(folder), (name) => (name === own ? bytes : readFileSync(join(folder, name))));
 }
 
 function recordsIn(bytes: Buffer): LogRecord[] {

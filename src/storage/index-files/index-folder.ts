@@ -1,6 +1,12 @@
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
-import { IndexFault, type IndexFolder, type IndexOutput, type MergeJob } from '../../stream/event-index/index.js';
+import {
+  type FileEntry,
+  IndexFault,
+  type IndexFolder,
+  type IndexOutput,
+  type MergeJob,
+} from '../../stream/event-index/index.js';
 import { type DiskFile, type FileObserver, type FileSystem, type Pace, systemCodeOf } from '../disk/index.js';
 import type { OpenFiles } from './open-files.js';
 import { UncachedIndexReader } from './uncached-reader.js';
@@ -11,7 +17,9 @@ export interface IndexFileSettings {
   readonly segmentBytes: number;
   readonly openFiles: OpenFiles;
   readonly hasSpaceFor: (bytes: number) => boolean;
-  readonly mergeInThread?: ((directory: string, job: MergeJob, signal: AbortSignal) => Promise<void>) | undefined;
+  readonly mergeInThread?:
+    | ((directory: string, job: MergeJob, signal: AbortSignal) => Promise<FileEntry[]>)
+    | undefined;
 }
 
 /** A replica's `index` directory, which is created when its first file is written. */
@@ -55,7 +63,9 @@ export class StoredIndexFolder implements IndexFolder {
     // A queued read may have opened the file after `close` was called.
     if (this.isClosed) this.settings.openFiles.close(path);
     if (content?.byteLength === bytes) return content;
-    throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`);
+    throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`, {
+      file: basename(path),
+    });
   }
 
   write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void> {
@@ -75,6 +85,7 @@ export class StoredIndexFolder implements IndexFolder {
     const { disk } = this.settings;
     return this.run(async () => {
       await disk.rename(join(this.directory, from), join(this.directory, to));
+      this.settings.openFiles.close(join(this.directory, to));
       await disk.syncDirectory(this.directory);
     });
   }
@@ -161,5 +172,8 @@ async function unlessCode<Result>(code: string, operation: Promise<Result>): Pro
 
 function failRead(path: string, cause: unknown): never {
   const isCorrupt = systemCodeOf(cause) === 'EIO' || systemCodeOf(cause) === 'EISDIR';
-  throw new IndexFault(isCorrupt ? 'corrupt' : 'unavailable', `cannot read ${path}: ${messageOf(cause)}`, { cause });
+  throw new IndexFault(isCorrupt ? 'corrupt' : 'unavailable', `cannot read ${path}: ${messageOf(cause)}`, {
+    cause,
+    file: basename(path),
+  });
 }

@@ -1,12 +1,12 @@
 import { Worker } from 'node:worker_threads';
-import { IndexFault, type MergeJob } from '../../stream/event-index/index.js';
+import { type FileEntry, IndexFault, type MergeJob } from '../../stream/event-index/index.js';
 
 export type MergeRequest =
   | { readonly kind: 'start'; readonly id: number; readonly directory: string; readonly job: MergeJob }
   | { readonly kind: 'stop'; readonly id: number };
 
-/** Null if the merge succeeded. */
-export type MergeOutcome = Pick<IndexFault, 'kind' | 'message'> | null;
+/** The files that the merge wrote, or its fault. */
+export type MergeOutcome = FileEntry[] | Pick<IndexFault, 'kind' | 'message' | 'file'>;
 
 /** Sent once the merge has closed its files. */
 export interface MergeResponse {
@@ -67,15 +67,16 @@ class MergeThread {
 
   private failAll(message: string): void {
     this.isClosed = true;
-    for (const resolve of this.running.values()) resolve({ kind: 'unavailable', message });
+    for (const resolve of this.running.values()) resolve({ kind: 'unavailable', message, file: undefined });
   }
 }
 
 let thread: MergeThread | undefined;
 
 /** Merges index runs on a worker thread. */
-export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<void> {
+export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<FileEntry[]> {
   if (thread === undefined || thread.isClosed) thread = new MergeThread();
   const outcome = await thread.merge(directory, job, signal);
-  if (outcome !== null) throw new IndexFault(outcome.kind, outcome.message);
+  if (Array.isArray(outcome)) return outcome;
+  throw new IndexFault(outcome.kind, outcome.message, { file: outcome.file });
 }

@@ -61,12 +61,12 @@ async function merge(id: number, directory: string, job: MergeJob): Promise<void
   const openFiles = new OpenFiles(nodeFiles, OPEN_FILES);
   const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
   const folder = new StoredIndexFolder(directory, settings);
-  let outcome: MergeOutcome = null;
+  let outcome: MergeOutcome;
   try {
-    await mergeRuns({ read: folder.read.bind(folder), write: folder.write.bind(folder), free }, job, slices);
+    outcome = await mergeRuns({ read: folder.read.bind(folder), write: folder.write.bind(folder), free }, job, slices);
   } catch (error) {
     if (!(error instanceof IndexFault)) throw error;
-    outcome = { kind: error.kind, message: error.message };
+    outcome = { kind: error.kind, message: error.message, file: error.file };
   }
   await folder.close();
   running.delete(id);

@@ -70,9 +70,18 @@ export class OpenFiles {
     closeIfUnused(entry);
   }
 
+  private closeOldest(): void {
+    let [oldest, oldestUse] = ['', Number.POSITIVE_INFINITY];
+    this.files.forEach(({ lastUse }, path) => {
+      if (lastUse >= oldestUse) return;
+      oldest = path;
+      oldestUse = lastUse;
+    });
+    this.close(oldest);
+  }
+
   private open(path: string): OpenFile {
-    if (this.files.size >= this.limit)
-      this.close([...this.files].reduce((oldest, each) => (each[1].lastUse < oldest[1].lastUse ? each : oldest))[0]);
+    if (this.files.size >= this.limit) this.closeOldest();
     const opening = this.disk.openFile(path);
     const entry = { opening, file: undefined, readers: 0, lastUse: 0, isEvicted: false };
     this.files.set(path, entry);

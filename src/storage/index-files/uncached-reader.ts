@@ -35,7 +35,7 @@ export class UncachedIndexReader implements IndexReader {
     const covers = (chunk: Chunk): boolean =>
       chunk.name === name && chunk.position <= position && position + bytes <= chunk.position + chunk.content.length;
     const chunk = this.chunks.find(covers) ?? (await this.load(name, position, bytes));
-    if (!covers(chunk)) throw new IndexFault('corrupt', `${join(this.directory, name)} is truncated`);
+    if (!covers(chunk)) throw new IndexFault('corrupt', `${join(this.directory, name)} is truncated`, { file: name });
     return chunk.content.subarray(position - chunk.position, position - chunk.position + bytes);
   }
 
@@ -51,7 +51,7 @@ export class UncachedIndexReader implements IndexReader {
       content = buffer.subarray(0, bytesRead);
     } catch (cause) {
       if (!['ENOENT', 'EIO', 'EISDIR'].includes(systemCodeOf(cause) ?? '')) throw cause;
-      throw new IndexFault('corrupt', `cannot read ${path}: ${messageOf(cause)}`, { cause });
+      throw new IndexFault('corrupt', `cannot read ${path}: ${messageOf(cause)}`, { cause, file: name });
     }
     const chunk = { name, position, content };
     this.chunks = [chunk, ...this.chunks.slice(0, CHUNKS - 1)];

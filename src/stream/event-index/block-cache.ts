@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import type { Block } from './block.js';
-import type { BlockCache } from './run.js';
+import type { BlockCache } from './run-file.js';
 
 /** The memory overhead of a cached block's JavaScript objects. */
 const BLOCK_OVERHEAD_BYTES = 300;
@@ -71,7 +71,7 @@ export class BlockQueues implements BlockCache {
     return previous === this.seen[slot];
   }
 
-  /** Evicts all blocks of one run. */
+  /** Evicts all blocks of one file. */
   evict(cached: Map<number, Block>): void {
     for (const block of cached.values()) for (const queue of [this.inner, this.leaves]) queue.delete(block);
   }

@@ -5,7 +5,7 @@ import { compareKeyAt, keyAt, keyEnd, lowerBound, type SortedEntries } from './e
 import { IndexFault } from './folder.js';
 
 /*
- * A block is a node of a run's B-tree. It is stored as its content, an encoding byte and a CRC-32. Its rows are sorted
+ * A block is a node of a file's B-tree. It is stored as its content, an encoding byte and a CRC-32. Its rows are sorted
  * by key and then by log index.
  *
  *     rows      key length (2 bytes), key, three varints (index, offset, count), postings
@@ -24,19 +24,24 @@ const COMPRESSED_SHARE = 7 / 8;
 /** An external buffer is freed only in a later event loop iteration, and costs more than copying a block. */
 const SNAPPY_OPTIONS = { copyOutputData: true };
 
+/** Ties a block's checksum to its file and position, so that a misplaced block is detected. */
+export function blockSeed(fileSeed: number, offset: number): number {
+  return (fileSeed ^ offset) >>> 0;
+}
+
 /** Appends the checksum of everything that was written from `start` on. */
 export function appendChecksum(sink: ByteSink, start: number, seed: number): void {
   sink.uint32(crc32(sink.from(start), seed));
 }
 
 /** Verifies data written with {@link appendChecksum}, and returns it without the checksum. */
-export function verified(bytes: Uint8Array, seed: number, what: string): Buffer {
+export function verified(bytes: Uint8Array, seed: number, file: string): Buffer {
   const end = bytes.byteLength - CHECKSUM_BYTES;
   if (end > 0) {
     const content = Buffer.from(bytes.buffer, bytes.byteOffset, end);
     if (crc32(content, seed) === new ByteSource(bytes, end).uint32()) return content;
   }
-  throw new IndexFault('corrupt', `checksum mismatch in ${what}`);
+  throw new IndexFault('corrupt', `checksum mismatch in ${file}`, { file });
 }
 
 export interface Row {
@@ -71,7 +76,7 @@ export class Block implements SortedEntries {
     try {
       return new Block(uncompressSync(content, SNAPPY_OPTIONS) as Buffer);
     } catch (cause) {
-      throw new IndexFault('corrupt', `cannot decompress a block of ${file}: ${messageOf(cause)}`, { cause });
+      throw new IndexFault('corrupt', `cannot decompress a block of ${file}: ${messageOf(cause)}`, { cause, file });
     }
   }
 

@@ -23,6 +23,8 @@ export class IndexBudget {
   readonly merges = new Semaphore(1);
   /** Large merges and purges. They can take minutes, during which new runs must still be merged. */
   readonly rewrites = new Semaphore(1);
+  /** The memory tables of rebuilds, which `LIMITS.indexTablesBytes` does not count. */
+  readonly rebuilds = new Semaphore(1);
   readonly blocks = new BlockQueues();
   /** @internal The lookups that are scanning a log because its index cannot be written. */
   fallbackScans = 0;

@@ -1,3 +1,4 @@
+import { ERASED_NAMESPACE } from '../../event/index.js';
 import { KEY_KINDS } from './keys.js';
 
 /*
@@ -49,6 +50,8 @@ function componentsOf(namespace: string): (Component | undefined)[] {
 
 /** `tagNames` comes from {@link TagNames}. The keys of ids omit it, because there are so many of them. */
 export function componentKeysOf(namespace: string, tagNames: string): string[] {
+  // A purge leaves no key for a blank, so indexing the purged record must not yield one either.
+  if (namespace === ERASED_NAMESPACE) return [];
   const components = componentsOf(namespace);
   const depth = components.length;
   if (depth > DEPTH_MAX) return [UNLISTED_COMPONENTS];

@@ -16,6 +16,8 @@ import { type LinkedEvents, readLinked } from './link-keys.js';
 import { plainBytesOf } from './merge-policy.js';
 import type { IndexFormat } from './posting.js';
 import type { Span } from './posting.js';
+import { Rebuilder } from './rebuild.js';
+import { type RebuildObserver, RebuildStatus } from './rebuild-status.js';
 import type { Run } from './run.js';
 
 /** The parts of a stream's Raft group that its index uses. */
@@ -41,13 +43,11 @@ export interface IndexedLog extends CountedLog, Leadership {
   };
 }
 
-export interface IndexObserver {
+export interface IndexObserver extends RebuildObserver {
   /** Called periodically during a build, and with 0 when it has caught up. */
   building(remainingEvents: number, progress?: string): void;
   /** Called when the index is corrupt and will be rebuilt. */
   discarded(reason: string): void;
-  /** Called when the index temporarily cannot be updated. */
-  paused(reason: string): void;
 }
 
 export interface EventIndexOptions {
@@ -67,7 +67,7 @@ export interface EventIndexOptions {
 }
 
 /** At most one task of each kind runs at a time. */
-type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'discard';
+type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'rebuild' | 'discard';
 
 /**
  * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
@@ -105,6 +105,9 @@ export class EventIndex implements BudgetUser {
   private failure: string | undefined;
   private build: BuildProgress | undefined;
   private readonly waits: IndexWaits;
+  private readonly rebuild: RebuildStatus;
+  /** Whether the index is closed, and has runs to convert once the cluster allows it. */
+  private awaitsFormat = false;
   private reportedMs = 0;
   private isStopped = false;
 
@@ -114,6 +117,7 @@ export class EventIndex implements BudgetUser {
     this.log = log;
     this.links = new LinkReader(log);
     this.waits = new IndexWaits(this, log, options.clock);
+    this.rebuild = new RebuildStatus(log, options.clock, options.observer, () => this.hasFailed);
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
     this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
@@ -246,7 +250,7 @@ export class EventIndex implements BudgetUser {
    */
   limitScans<Result>(lookUp: () => Promise<Result>): Promise<Result> {
     const { budget } = this.options;
-    if (!this.isBuilding || !this.isStalled) return lookUp();
+    if (!(this.isBuilding && this.isStalled) && !this.rebuild.isStalled) return lookUp();
     if (budget.fallbackScans >= LIMITS.indexFallbackScans) return Promise.reject(new IndexNotReady(this.progress));
     budget.fallbackScans++;
     return lookUp().finally(() => budget.fallbackScans--);
@@ -297,7 +301,9 @@ export class EventIndex implements BudgetUser {
         if (tree !== this.tree || version !== tree.version) continue;
         if (!(error instanceof IndexFault)) throw error;
         if (error.kind === 'corrupt') this.fail(error);
-        if (waiter === NO_WAIT || !this.mustWait(target)) return undefined;
+        if (waiter === NO_WAIT) return undefined;
+        if (error.kind === 'corrupt' && this.rebuild.mustWait()) await this.rebuild.repaired(waiter);
+        else if (!this.mustWait(target)) return undefined;
       }
     }
   }
@@ -323,7 +329,7 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
-   * Removes every trace of erased events, by rewriting the runs that cover them. Queries continue meanwhile. Reads of
+   * Removes every trace of erased events, by rewriting the files that hold them. Queries continue meanwhile. Reads of
    * the log must no longer return the erased data. After a crash or a rejection with NOT_READY, call it again.
    */
   async purge(purge: Purge): Promise<void> {
@@ -331,8 +337,10 @@ export class EventIndex implements BudgetUser {
     await this.tasks.get('update');
     await this.tasks.get('purge');
     this.purgingThrough = Math.max(this.purgingThrough, purge.through);
+    await this.tasks.get('rebuild');
     for (let isDone = false; !isDone; ) {
       if (this.isPaused) throw purgeDelayed(this.isStopped ? 'the replica has stopped' : this.pauseReason);
+      if (this.rebuild.isRepairing) throw purgeDelayed(this.rebuild.progress);
       this.usedMs = this.options.clock.nowMs();
       const { tree, tasks } = this;
       if (tree === undefined) await (tasks.get('discard') ?? this.update());
@@ -353,7 +361,7 @@ export class EventIndex implements BudgetUser {
     this.merging.get('consolidate')?.abort();
     await this.start('purge', async () => {
       try {
-        await tree.purge(purge, this.rewriteFor('purge'));
+        await tree.purge(purge, this.rewriteFor('purge'), this.log);
         outcome = 'finished';
       } catch (error) {
         if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
@@ -375,6 +383,7 @@ export class EventIndex implements BudgetUser {
   }
 
   tick(): void {
+    if (this.awaitsFormat && this.options.format() === 2) return;
     if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.stopMerges();
     const { pace } = this;
     pace.quietTicks = pace.bytes < LIMITS.indexQuietBytes ? pace.quietTicks + 1 : 0;
@@ -382,16 +391,19 @@ export class EventIndex implements BudgetUser {
     this.due.compact ||= pace.quietTicks === QUIET_TICKS;
     this.startDueTasks();
     this.trackBuild();
+    this.rebuild.update();
     const { tree } = this;
     if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
-    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs) return;
+    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs || this.rebuild.isUnfinished) return;
     if (tree.active.logBytes >= this.smallBytes) {
       this.shrink();
       return;
     }
     this.debtBytes = tree.active.logBytes;
     this.close();
-    this.options.budget.leave(this);
+    this.awaitsFormat = tree.format === 2 && tree.runs.length > 0;
+    if (this.awaitsFormat) this.options.budget.use(this, 0);
+    else this.options.budget.leave(this);
   }
 
   stop(): void {
@@ -409,12 +421,15 @@ export class EventIndex implements BudgetUser {
     const fault = await findIndexFault(files, {
       incarnation: log.incarnation,
       removedThrough: () => log.begin.index,
-      runs: () => this.tree?.runs.map(({ name }) => name),
+      used: () => this.tree?.fileNames,
     });
     // Ignore the fault if the index was discarded during the check, because a rebuild reuses the file names.
     if (fault === undefined || this.isStopped || discards !== this.discards) return undefined;
-    this.fail(new IndexFault('corrupt', fault));
-    return fault;
+    if (!this.isOpen && this.canUpdate) await this.update();
+    // Opening the index may have discarded it, or deleted the file as unused.
+    const isUsed = fault.file === undefined || this.tree?.fileNames.includes(fault.file) !== false;
+    if (discards === this.discards && isUsed) this.fail(fault);
+    return fault.message;
   }
 
   private get isPaused(): boolean {
@@ -439,8 +454,19 @@ export class EventIndex implements BudgetUser {
    * Whether the active memory table must be flushed. The limit on log bytes caps the reindexing work after a restart.
    */
   private isFull({ active }: IndexTree): boolean {
-    const limit = Math.min(LIMITS.indexTableBytes, 2 * this.options.stored.indexFolder.segmentBytes);
-    return active.memoryBytes >= limit || active.logBytes >= limit;
+    return Math.max(active.memoryBytes, active.logBytes) >= this.tableBytes;
+  }
+
+  private get tableBytes(): number {
+    return Math.min(LIMITS.indexTableBytes, 2 * this.options.stored.indexFolder.segmentBytes);
+  }
+
+  /** Replaces a table that was started before the cluster allowed format 3. A small one is cheapest to index again. */
+  private upgradeTable(): void {
+    const { tree } = this;
+    if (tree === undefined || tree.active.format === tree.format) return;
+    if (tree.active.logBytes >= this.smallBytes) this.due.flush = true;
+    else if (this.tasks.size === 0) this.close();
   }
 
   /**
@@ -455,6 +481,7 @@ export class EventIndex implements BudgetUser {
 
   /** Starts the tasks that are due. */
   private startDueTasks(): void {
+    this.upgradeTable();
     const { tree, tasks, due, log } = this;
     const { budget } = this.options;
     if (this.isPaused || tasks.has('discard')) return;
@@ -470,6 +497,14 @@ export class EventIndex implements BudgetUser {
     if (tree?.frozen !== undefined) void this.start('flush', () => budget.flushes.run(() => tree.flush(this.isQuiet)));
     if (tree !== undefined && due.compact) void this.start('compact', () => this.compact(tree));
     if (this.isBehind && this.canUpdate) void this.update();
+    this.startRebuild();
+  }
+
+  /** A conversion waits for a build, because requests wait for that too. */
+  private startRebuild(): void {
+    const { rebuild } = this;
+    if (rebuild.isDue && (rebuild.isRepairing || !this.isBuilding))
+      void this.start('rebuild', () => rebuild.step(this.rewriteFor('rebuild')));
   }
 
   /** Starts a task, or joins the one that is running. Never rejects. */
@@ -479,7 +514,8 @@ export class EventIndex implements BudgetUser {
       this.merging.delete(task);
       if (this.isStopped) return;
       if (task === 'update' || task === 'flush') this.trackBuild();
-      if (task === 'flush' || task === 'purge') this.due.compact = true;
+      if (task === 'flush' || task === 'purge' || task === 'rebuild') this.due.compact = true;
+      if (task === 'rebuild' || task === 'discard') this.updateCandidacy();
       this.onChanged();
     };
     const running =
@@ -525,19 +561,27 @@ export class EventIndex implements BudgetUser {
   }
 
   private async open(): Promise<void> {
-    const { log, stored, budget } = this.options;
+    const { log, stored, budget, clock } = this.options;
+    this.awaitsFormat = false;
     // After a restart, a run may cover records that this node does not yet know to be committed.
     const contains = async (tail: LogTail): Promise<boolean> =>
       isSamePosition(tail, (await stored.read(tail.index, tail.index, 1))[0]);
     const { incarnation, begin } = log;
     const purgedThrough = this.options.purgedThrough ?? (() => 0);
-    const logPurgedThrough = (): number => Math.max(purgedThrough(), this.purgingThrough);
+    const logPurgedThrough = (): number => {
+      // Reads hide the events of every loaded erasure, so its purge will find nothing in the records indexed from now on.
+      const hidden = log.redaction();
+      return Math.max(purgedThrough(), this.purgingThrough, hidden instanceof Promise ? 0 : (hidden?.through ?? 0));
+    };
     const tree = await IndexTree.load(
       { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
       { begin, contains, purgedThrough: purgedThrough() },
     );
     if (this.isStopped) return;
     this.tree = tree;
+    const isBusy = (): boolean => clock.nowMs() - this.usedMs < LIMITS.indexTickMs;
+    const shared = { folder: stored.indexFolder, budget, logPurgedThrough };
+    this.rebuild.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });
     this.due.compact = true;
     if (!this.isBehind) this.debtBytes = 0;
     this.failure = undefined;
@@ -583,7 +627,12 @@ export class EventIndex implements BudgetUser {
       this.options.stored.indexFolder.hasSpaceFor(plainBytesOf(inputs)) &&
       !(isLarge(inputs) && (tasks.has('consolidate') || tasks.has('purge')));
     while (tree === this.tree) {
-      const inputs = tree.planMerge({ removedThrough: log.begin.index, isQuiet: this.isQuiet, isAllowed });
+      const inputs = tree.planMerge({
+        removedThrough: log.begin.index,
+        isQuiet: this.isQuiet,
+        isBuilding: this.isBuilding,
+        isAllowed,
+      });
       if (inputs.length === 0) return;
       if (isLarge(inputs)) void this.start('consolidate', () => this.consolidate(tree, inputs));
       else if (!(await this.merge('compact', tree, inputs))) return;
@@ -625,7 +674,10 @@ export class EventIndex implements BudgetUser {
   private fail(error: unknown): void {
     const { clock, observer, onFatal } = this.options;
     if (this.isStopped || this.tasks.has('discard')) return;
-    if (error instanceof IndexFault && error.kind === 'corrupt') {
+    if (error instanceof IndexFault && error.kind === 'corrupt' && this.rebuild.accepts(error)) {
+      this.updateCandidacy();
+      this.startDueTasks();
+    } else if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
       this.pauseReason = error.message;
       if (this.rebuilds >= REBUILDS_AWAITED) this.failure = error.message;
@@ -671,13 +723,19 @@ export class EventIndex implements BudgetUser {
     this.stopMerges();
     this.tree?.close();
     this.tree = undefined;
+    this.rebuild.rebuilder = undefined;
+    this.rebuild.update();
     this.due.flush = false;
+  }
+
+  private updateCandidacy(): void {
+    this.log.avoidLeading(this.isBuilding || this.rebuild.isRepairing);
   }
 
   private startBuild(): void {
     if (this.build !== undefined) return;
     this.build = new BuildProgress(this.options.clock.nowMs());
-    this.log.avoidLeading(true);
+    this.updateCandidacy();
     this.reportProgress();
   }
 
@@ -689,7 +747,8 @@ export class EventIndex implements BudgetUser {
       if ((log.leader !== log.self || this.isStalled) && this.isFarBehind) this.startBuild();
     } else if (this.isNearlyCurrent) {
       this.build = undefined;
-      log.avoidLeading(false);
+      this.updateCandidacy();
+      this.due.compact = true;
       observer?.building(0);
     } else if (clock.nowMs() - this.reportedMs >= PROGRESS_MS) this.reportProgress();
   }

@@ -1,15 +1,18 @@
-import { runSliced, type Semaphore } from '../../async/index.js';
+import type { Semaphore, TimeSlices } from '../../async/index.js';
 import { present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import type { IndexBudget } from './budget.js';
-import { IndexFault, type IndexFolder, type Purge } from './folder.js';
+import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
 import { MemoryTable } from './memory-table.js';
 import { mergeRuns } from './merge.js';
 import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.js';
-import type { Coverage, IndexFormat, IndexPart } from './posting.js';
+import type { IndexFormat, IndexPart } from './posting.js';
 import { purgeOf } from './purge.js';
-import { compareRuns, isRunName, Run, runName } from './run.js';
-import { RunWriter } from './run-writer.js';
+import { PurgePlan } from './purge-plan.js';
+import { coverageOf, type Run } from './run.js';
+import type { RunFile } from './run-file.js';
+import { RunStore } from './run-store.js';
+import { writeRun } from './run-writer.js';
 
 export interface TreeOptions {
   readonly folder: IndexFolder;
@@ -45,11 +48,12 @@ const THREAD_MERGE_BYTES = 1024 * 1024;
 
 /**
  * The log-structured merge tree of one stream. Its parts cover the log without a gap: first the runs (immutable sorted
- * files), then the memory table that is being flushed, then the active memory table. There is no manifest: a run gets
- * its name once it is durable, and {@link load} deletes the runs that have been replaced.
+ * files), then the memory table that is being flushed, then the active memory table.
  */
 export class IndexTree {
   runs: readonly Run[];
+  /** The finished pieces of runs that are being rebuilt. Queries ignore them, but purges do not. See rebuild.ts. */
+  staged: readonly Run[];
   frozen: MemoryTable | undefined;
   active: MemoryTable;
   /** Changes whenever runs are deleted, which can make a concurrent query fail and its postings outdated. */
@@ -57,39 +61,45 @@ export class IndexTree {
   private readonly options: TreeOptions;
   /** The runs that a merge or a purge is working on, and a promise of its end that never rejects. */
   private readonly locks = new Map<Run, Promise<unknown>>();
-  /** The names of the runs that are being written. */
-  private readonly unfinished = new Set<string>();
+  private readonly store: RunStore;
   /** The purge that is currently rewriting runs. Merges skip the runs that it has not rewritten yet. */
   private purging: Purge | undefined;
 
-  private constructor(options: TreeOptions, runs: readonly Run[], begin: LogTail) {
+  private constructor(options: TreeOptions, store: RunStore, stored: readonly Run[], begin: LogTail) {
     this.options = options;
-    this.runs = runs;
-    this.active = new MemoryTable(runs.at(-1)?.tail ?? begin, options.logPurgedThrough(), this.format);
+    this.store = store;
+    this.runs = stored.filter(({ isStaged }) => !isStaged);
+    this.staged = stored.filter(({ isStaged }) => isStaged);
+    // A stored run proves that its format is allowed, even if the cluster version is not known yet.
+    const format = stored.some((run) => run.format === 3) ? 3 : options.format();
+    this.active = new MemoryTable(this.runs.at(-1)?.tail ?? begin, options.logPurgedThrough(), format);
   }
 
-  /** Opens the runs that cover the log from its start, and deletes all other files. */
+  /** Opens the runs that cover the log from its start and the staged runs, and deletes all other files. */
   static async load(options: TreeOptions, { begin, purgedThrough, contains }: LogHistory): Promise<IndexTree> {
-    const { folder, budget, incarnation } = options;
-    const names = await folder.list();
-    const found: Run[] = [];
-    for (const name of names) if (isRunName(name)) found.push(await Run.open(folder, name, budget.blocks));
-    for (const run of found) run.purgedThrough = Math.max(run.purgedThrough, ...names.map((name) => markOf(run, name)));
-    const runs: Run[] = [];
-    for (const run of found.sort(compareRuns)) {
-      if (run.header.incarnation !== incarnation || run.tail.index <= begin.index) continue;
-      const last = runs.at(-1);
-      const continues = last === undefined ? run.after <= begin.index : run.after === last.tail.index;
-      if (continues && run.purgedThrough >= purgedThrough && (await contains(run.tail))) runs.push(run);
-    }
-    const tree = new IndexTree(options, runs, begin);
-    await tree.removeUnused(names);
-    return tree;
+    const store = new RunStore(options.folder, options.budget.blocks);
+    const stored = await store.load(async (found) => {
+      const kept: Run[] = [];
+      for (const run of found) {
+        if (run.incarnation !== options.incarnation || run.tail.index <= begin.index) continue;
+        const end = kept.findLast(({ isStaged }) => isStaged === run.isStaged)?.tail.index;
+        const continues = end === undefined ? run.after <= begin.index : run.after === end;
+        const fits = run.isStaged ? run.after >= (end ?? 0) : continues;
+        if (fits && run.purgedThrough >= purgedThrough && (await contains(run.tail))) kept.push(run);
+      }
+      return kept;
+    });
+    return new IndexTree(options, store, stored, begin);
   }
 
-  /** The format of new parts. A stored run proves that its format is allowed, even if the version is not known yet. */
+  /** The format of new parts. It never decreases. */
   get format(): IndexFormat {
-    return this.runs.some(({ format }) => format === 3) ? 3 : this.options.format();
+    return this.active.format === 3 ? 3 : this.options.format();
+  }
+
+  /** The names of all files in use. */
+  get fileNames(): string[] {
+    return [...this.store.used];
   }
 
   /** Oldest first. */
@@ -105,7 +115,7 @@ export class IndexTree {
   /** The size of the oldest run, if it starts before this record. Otherwise 0. */
   bytesSpanning(index: number): number {
     const [oldest] = this.runs;
-    return oldest === undefined || oldest.after >= index ? 0 : oldest.header.bytes;
+    return oldest === undefined || oldest.after >= index ? 0 : oldest.bytes;
   }
 
   get tableBytes(): number {
@@ -121,18 +131,20 @@ export class IndexTree {
 
   /** Replaces the frozen table with a run. */
   async flush(compresses: boolean): Promise<void> {
-    const { folder, budget, incarnation } = this.options;
-    const table = present(this.frozen, 'no frozen table');
-    const { format, after, tail, firstCounter, purgedThrough } = table;
-    const coverage = { format, incarnation, after, tail, firstCounter, purgedThrough };
-    const write = (name: string): Promise<void> =>
-      folder.write(name, async (output) =>
-        runSliced(budget.slices, table.writing(new RunWriter(output, coverage, compresses))),
-      );
-    await this.createRun(coverage, table.memoryBytes, write, (run) => {
-      this.runs = [...this.runs, run];
-      this.frozen = undefined;
-    });
+    const run = await this.createFrom(present(this.frozen, 'no frozen table'), { compresses, isStaged: false });
+    this.runs = [...this.runs, run];
+    this.frozen = undefined;
+  }
+
+  /** Stores a table as a staged run. */
+  async stage(table: MemoryTable, slices: TimeSlices): Promise<void> {
+    const run = await this.createFrom(table, { compresses: false, isStaged: true }, slices);
+    this.staged = [...this.staged, run].sort((left, right) => left.after - right.after);
+  }
+
+  async unstage(runs: readonly Run[]): Promise<void> {
+    this.staged = this.staged.filter((run) => !runs.includes(run));
+    await this.store.remove(runs);
   }
 
   /** Deletes the runs that hold only records up to `removedThrough`. */
@@ -140,21 +152,57 @@ export class IndexTree {
     const kept = this.runs.findIndex((run) => run.tail.index > removedThrough || this.locks.has(run));
     const expired = kept === -1 ? this.runs : this.runs.slice(0, kept);
     this.runs = this.runs.slice(expired.length);
-    await this.remove(expired);
+    if (expired.length > 0) this.version++;
+    await this.store.remove(expired);
   }
 
-  /** The runs to merge next, if any. They are newer than all runs that are in use by a merge or a purge. */
+  /** The runs to merge next, if any. They are newer than all runs that await a merge, a purge or a rebuild. */
   planMerge(terms: MergeTerms): Run[] {
     const isTaken = (run: Run): boolean =>
       this.locks.has(run) ||
-      run.format !== this.runs.at(-1)?.format ||
+      run.format < this.format ||
+      run.corrupt.size > 0 ||
       run.purgedThrough < (this.purging?.through ?? 0);
     return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), terms);
   }
 
-  /** Replaces consecutive runs with one. */
-  merge(inputs: readonly Run[], rewrite: Rewrite): Promise<void> {
-    return this.locking(inputs, () => rewrite.queue.run(() => this.replace(inputs, rewrite)));
+  /** Replaces consecutive runs with one. If they are staged and cover the run `rebuilt`, the result replaces it too. */
+  merge(inputs: readonly Run[], rewrite: Rewrite, rebuilt?: Run): Promise<void> {
+    const replaced = rebuilt === undefined ? inputs : [rebuilt, ...inputs];
+    const oldest = present(inputs.at(0), 'no runs to merge');
+    const { tail } = present(inputs.at(-1), 'no runs to merge');
+    const removedThrough = Math.min(rewrite.removedThrough, tail.index);
+    const purgedThrough = Math.min(...inputs.map((run) => run.purgedThrough));
+    const { isStaged } = rebuilt ?? oldest;
+    const after = Math.max(oldest.after, removedThrough);
+    const omitsTagNames = inputs.some((run) => run.omitsTagNames);
+    const header = { ...coverageOf({ ...oldest, after, tail, purgedThrough, omitsTagNames }), isStaged };
+    const job = { inputs: inputs.map(({ files }) => files.map(({ entry }) => entry)), removedThrough };
+    const write = (target: RunTarget): Promise<FileEntry[]> => this.runJob({ ...target, ...job }, rewrite.signal);
+    return this.locking(replaced, () =>
+      rewrite.queue.run(async () =>
+        this.replace(replaced, await this.store.create(header, plainBytesOf(inputs), write)),
+      ),
+    );
+  }
+
+  /** Replaces one file of a run with the postings that `collect` returns. Does nothing if it returns none. */
+  replaceFile(run: Run, file: RunFile, collect: () => Promise<MemoryTable | undefined>): Promise<void> {
+    return this.locking([run], async () => {
+      const table = await collect();
+      if (table === undefined) return;
+      const header = { ...coverageOf(run), awaitsCompression: run.awaitsCompression };
+      const repaired = await this.store.create(header, table.memoryBytes, async (target) => {
+        const written = await this.writeTable(table, { ...target, fileBytes: ONE_FILE }, this.options.budget.slices);
+        return run.files.flatMap((each): (FileEntry | RunFile)[] => (each === file ? written : [each]));
+      });
+      await this.replace([run], repaired);
+    });
+  }
+
+  /** Returns a promise to await if a merge, a purge or a repair is working on one of these runs. */
+  lockOf(runs: readonly Run[]): Promise<unknown> | undefined {
+    return runs.map((run) => this.locks.get(run)).find((lock) => lock !== undefined);
   }
 
   /**
@@ -168,34 +216,54 @@ export class IndexTree {
     return Math.min(this.active.purgedThrough, this.frozen?.purgedThrough ?? purge.through) >= purge.through;
   }
 
-  /** Rewrites the runs that hold erased data, marks the other runs as purged, and durably deletes all unused files. */
-  async purge(purge: Purge, rewrite: Rewrite): Promise<void> {
+  /** Rewrites the files that hold erased data, marks the other runs as purged, and durably deletes all unused files. */
+  async purge(purge: Purge, rewrite: Rewrite, log: Pick<LogHistory, 'begin'>): Promise<void> {
     const { folder } = this.options;
     this.purging = purge;
     try {
       for (;;) {
-        const run = this.runs.find(({ purgedThrough }) => purgedThrough < purge.through);
+        const run = [...this.runs, ...this.staged].find(({ purgedThrough }) => purgedThrough < purge.through);
         if (run === undefined) break;
-        await (this.locks.get(run) ?? this.locking([run], () => this.purgeRun(run, purge, rewrite)));
+        await (this.locks.get(run) ?? this.locking([run], () => this.purgeRun(run, purge, rewrite, log.begin)));
       }
     } finally {
       this.purging = undefined;
     }
-    await this.removeUnused(await folder.list());
+    await this.store.removeUnused(await folder.list());
     await folder.sync();
   }
 
   /** Frees the cached blocks and open files. */
   close(): void {
-    for (const run of this.runs) this.release(run);
+    for (const { files } of [...this.runs, ...this.staged]) for (const file of files) file.release();
     this.options.folder.closeFiles();
   }
 
-  private async purgeRun(run: Run, purge: Purge, rewrite: Rewrite): Promise<void> {
-    const own = await purgeOf(run, purge);
-    if (own !== undefined) return await rewrite.queue.run(() => this.replace([run], rewrite, own));
-    await this.options.folder.write(markName(run, purge.through), async () => undefined);
-    run.purgedThrough = purge.through;
+  private async purgeRun(run: Run, whole: Purge, { queue, signal }: Rewrite, begin: LogTail): Promise<void> {
+    if (run.isStaged && run.corrupt.size > 0) return await this.unstage([run]);
+    const purge = await purgeOf(run, whole);
+    const plan = purge && (await PurgePlan.of(run, purge, begin, this.options.budget.slices));
+    if (plan === undefined || plan.rewritten.size + plan.dropped.size === 0)
+      return await this.store.mark(run, whole.through);
+    const { rewritten, dropped, removedThrough } = plan;
+    const after = Math.max(run.after, removedThrough);
+    const { isStaged, awaitsCompression } = run;
+    const header = { ...coverageOf(run), after, purgedThrough: whole.through, isStaged, awaitsCompression };
+    const bytes = [...rewritten].reduce((sum, { entry }) => sum + entry.plainBytes, 0);
+    const write = async (target: RunTarget): Promise<(FileEntry | RunFile)[]> => {
+      const files: (FileEntry | RunFile)[] = [];
+      for (const [at, file] of run.files.entries()) {
+        if (dropped.has(file)) continue;
+        if (!rewritten.has(file)) files.push(file);
+        else {
+          const output = run.format === 2 ? target.output : `${target.output}${at}-`;
+          const job = { ...target, output, fileBytes: ONE_FILE, inputs: [[file.entry]], removedThrough, purge };
+          files.push(...(await this.runJob(job, signal, bytes)));
+        }
+      }
+      return files;
+    };
+    await queue.run(async () => this.replace([run], await this.store.create(header, bytes, write)));
   }
 
   private locking(runs: readonly Run[], action: () => Promise<void>): Promise<void> {
@@ -207,85 +275,52 @@ export class IndexTree {
     return running;
   }
 
-  private async replace(inputs: readonly Run[], rewrite: Rewrite, purge?: Purge): Promise<void> {
+  /** `bytes` is the size of the work that the job is a part of. */
+  private async runJob(
+    job: MergeJob,
+    signal: AbortSignal,
+    bytes = job.inputs.flat().reduce((sum, { plainBytes }) => sum + plainBytes, 0),
+  ): Promise<FileEntry[]> {
     const { folder, budget } = this.options;
-    const { signal } = rewrite;
     if (signal.aborted) throw new IndexFault('unavailable', 'the merge was stopped');
-    const oldest = present(inputs.at(0), 'no runs to merge');
-    const { tail } = present(inputs.at(-1), 'no runs to merge');
-    const removedThrough = Math.min(rewrite.removedThrough, tail.index);
-    const purgedThrough = purge?.through ?? Math.min(...inputs.map((run) => run.purgedThrough));
-    const { firstCounter } = oldest;
-    const coverage = { after: Math.max(oldest.after, removedThrough), tail, firstCounter, purgedThrough };
-    const bytes = plainBytesOf(inputs);
     const inThread = bytes >= THREAD_MERGE_BYTES ? folder.mergeInThread : undefined;
-    const write = (output: string): Promise<void> => {
-      const job = { inputs: inputs.map(({ name }) => name), output, removedThrough, purgedThrough, purge };
-      return inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices);
-    };
-    await this.createRun(coverage, bytes, write, (run) => {
-      this.runs = this.runs.toSpliced(this.runs.indexOf(oldest), inputs.length, run);
+    return await (inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices));
+  }
+
+  private createFrom(
+    table: MemoryTable,
+    { compresses, isStaged }: { readonly compresses: boolean; readonly isStaged: boolean },
+    slices: TimeSlices = this.options.budget.slices,
+  ): Promise<Run> {
+    const coverage = coverageOf({
+      ...table,
+      incarnation: this.options.incarnation,
+      omitsTagNames: table.tagNames?.isFull,
     });
-    await this.remove(inputs);
+    const header = { ...coverage, isStaged, awaitsCompression: !compresses };
+    return this.store.create(header, table.memoryBytes, (target) => this.writeTable(table, target, slices));
   }
 
-  private async createRun(
-    coverage: Coverage,
-    bytes: number,
-    write: (temporary: string) => Promise<void>,
-    install: (run: Run) => void,
-  ): Promise<void> {
-    const { folder, budget } = this.options;
-    if (!folder.hasSpaceFor(bytes)) throw new IndexFault('unavailable', 'the disk is nearly full');
-    const name = runName(coverage);
-    const temporary = name + TEMPORARY;
-    this.unfinished.add(name).add(temporary);
-    try {
-      await write(temporary);
-      await folder.rename(temporary, name);
-      install(await Run.open(folder, name, budget.blocks));
-    } catch (error) {
-      await folder.remove(temporary);
-      throw error;
-    } finally {
-      this.unfinished.delete(name);
-      this.unfinished.delete(temporary);
-    }
+  private writeTable(table: MemoryTable, target: RunTarget, slices: TimeSlices): Promise<FileEntry[]> {
+    return writeRun(this.options.folder, target, async (writer) => {
+      for (const _ of table.writing(writer)) {
+        if (writer.mustDrain) await writer.drain();
+        if (slices.isDue) await slices.next();
+      }
+    });
   }
 
-  private async remove(runs: readonly Run[]): Promise<void> {
-    for (const run of runs) this.release(run);
-    if (runs.length > 0) this.version++;
-    for (const name of runs.flatMap(filesOf)) await this.options.folder.remove(name);
-  }
-
-  /** A query that still reads the run must not cache its blocks again. */
-  private release(run: Run): void {
-    run.cache = undefined;
-    this.options.budget.blocks.evict(run.cached);
-  }
-
-  private async removeUnused(names: readonly string[]): Promise<void> {
-    for (const name of names) {
-      const isUsed = this.unfinished.has(name) || this.runs.some((run) => filesOf(run).includes(name));
-      if (!isUsed) await this.options.folder.remove(name);
-    }
+  /** Puts a run in the place of the first of the replaced runs, and deletes them. */
+  private async replace(replaced: readonly Run[], run: Run): Promise<void> {
+    const updated = (runs: readonly Run[]): Run[] =>
+      runs.flatMap((each) => (each === replaced[0] ? [run] : replaced.includes(each) ? [] : [each]));
+    for (const file of replaced[0]?.corrupt ?? []) if (run.files.includes(file)) run.corrupt.add(file);
+    this.runs = updated(this.runs);
+    this.staged = updated(this.staged);
+    if (!run.isStaged) this.version++;
+    await this.store.remove(replaced, run);
   }
 }
 
-const TEMPORARY = '.tmp';
-
-/** An empty file with this name records that the purges up to `through` found nothing to remove in the run. */
-function markName({ name }: Run, through: number): string {
-  return `${name}.${through}.purged`;
-}
-
-/** The inverse of {@link markName}, or 0 if the file is not a mark of this run. */
-function markOf(run: Run, name: string): number {
-  const through = Number.parseInt(name.slice(run.name.length + 1), 10);
-  return name === markName(run, through) && through > 0 ? through : 0;
-}
-
-function filesOf(run: Run): string[] {
-  return run.purgedThrough > run.header.purgedThrough ? [run.name, markName(run, run.purgedThrough)] : [run.name];
-}
+/** A file that replaces another is not split, because it is hardly larger. */
+const ONE_FILE = Number.POSITIVE_INFINITY;

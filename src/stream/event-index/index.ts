@@ -3,6 +3,7 @@
 export { IndexBudget } from './budget.js';
 export { EventIndex, type IndexObserver } from './event-index.js';
 export {
+  type FileEntry,
   IndexFault,
   type IndexFolder,
   type IndexOutput,

@@ -30,6 +30,8 @@ export const KEY_KINDS = {
   shapes: 10,
   /** A component of a namespace. See component-keys.ts. */
   component: 11,
+  /** A bucket of counters and another key. See back-references.ts. */
+  backReference: 31,
 } as const;
 
 type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];
@@ -95,6 +97,11 @@ export function linkKey(key: string, pass: string): string {
 
 export function isLinkKey(key: string): boolean {
   return key.charCodeAt(0) === KEY_KINDS.link;
+}
+
+/** Whether a key can belong to a link, and so can have several postings for one record. */
+export function mayRepeatRecord(key: string): boolean {
+  return isLinkKey(key) || key.charCodeAt(0) === KEY_KINDS.backReference;
 }
 
 /** The inverse of {@link linkKey}. */

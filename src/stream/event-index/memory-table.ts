@@ -1,5 +1,6 @@
 import { assert, ByteSink, ByteSource, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
+import { addBackReference } from './back-references.js';
 import { compareKeyAt, insertEntry, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
 import { addIdempotencyKeys } from './idempotency-keys.js';
 import { UNLISTED_TAGS } from './keys.js';
@@ -79,11 +80,16 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   /** `linked` holds the events of a link record. */
   *adding(record: LogRecord, linked?: readonly LinkedEvents[]): Work<void> {
     assert(follows(this.tail, record), 'the index received a record out of order');
-    if (record.kind === 'events' && record.eventCount > 0 && !addSingleEvent(record, this))
-      yield* new RecordKeys(record, this).adding();
+    const { postingCount } = this;
+    if (record.kind === 'events' && record.eventCount > 0 && !addSingleEvent(record, this)) {
+      const keys = new RecordKeys(record, this);
+      yield* keys.adding();
+      if (!keys.hasCopiedAll) yield* this.addingBackReferences(postingCount);
+    }
     if (linked !== undefined) {
       this.hasLinks = true;
       yield* addingLinkKeys(record, linked, this);
+      yield* this.addingBackReferences(postingCount);
       // Indexing the link again would read these records again.
       for (const { recordBytes } of linked) this.logBytes += recordBytes;
     }
@@ -96,6 +102,26 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     }
     this.tail = tailAfter(record);
     this.logBytes += plainSizeOf(record);
+  }
+
+  private *addingBackReferences(from: number): Work<void> {
+    if (this.format === 2) return;
+    for (let at = from, end = this.postingCount; at < end; at += POSTINGS_AT_ONCE) {
+      const until = Math.min(end, at + POSTINGS_AT_ONCE);
+      this.visitAdded(at, (key, bytes, start) => addBackReference(readPosting(key, bytes, start), this), until);
+      yield;
+    }
+  }
+
+  get postingCount(): number {
+    return this.offsets.length;
+  }
+
+  /** Visits encoded postings in the order in which they were added. `from` and `end` are values of `postingCount`. */
+  visitAdded(from: number, visit: (key: string, bytes: Buffer, start: number) => void, end = this.postingCount): void {
+    this.refreshViews();
+    for (const entry of this.offsets.slice(from, end))
+      visit(keyAt(this.bytes, entry), this.postingBytes, this.postingStart(entry));
   }
 
   open(key: string): ByteSink {
@@ -130,7 +156,6 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
       written = 0;
       yield;
     }
-    writer.finish();
   }
 
   cursor(): KeyCursor {

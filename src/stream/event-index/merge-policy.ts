@@ -2,13 +2,14 @@ import type { Run } from './run.js';
 
 const MiB = 1024 * 1024;
 const INPUTS_MIN = 4;
-const INPUTS_MAX = 16;
+const INPUTS_MAX = 32;
 /**
  * A run is merged with the newer runs when they are this many times its size, which keeps the number of runs
  * logarithmic. Every load of an aggregate reads each run, and every merge rewrites all copies of events. While writes
- * are heavy, merges are therefore rare unless they are cheap. They catch up when writes are light.
+ * are heavy, merges are therefore rare unless they are cheap. They catch up when writes are light. A build
+ * serves no loads, so it merges least.
  */
-const SIZE_RATIOS = { busy: 6.5, small: 2.5, quiet: 0.5 };
+const SIZE_RATIOS = { building: 14.5, busy: 6.5, small: 2.5, quiet: 0.5 };
 const SMALL_RUN_BYTES = MiB;
 /** While writes are light, even two runs are merged once they reach this size together. */
 const PAIR_BYTES = 64 * MiB;
@@ -18,22 +19,29 @@ export interface MergeTerms {
   readonly removedThrough: number;
   /** Whether writes are light. */
   readonly isQuiet: boolean;
+  /** Whether many more runs are about to follow, because existing records are being indexed. */
+  readonly isBuilding?: boolean;
   /** Whether these runs may be merged now. */
   readonly isAllowed: (inputs: readonly Run[]) => boolean;
 }
 
 /** Chooses the consecutive runs to merge next, if any. */
-export function runsToMerge(all: readonly Run[], { removedThrough, isQuiet, isAllowed }: MergeTerms): Run[] {
+export function runsToMerge(all: readonly Run[], terms: MergeTerms): Run[] {
+  const { removedThrough, isBuilding = false, isAllowed } = terms;
+  const isQuiet = terms.isQuiet && !isBuilding;
   const runs = all.filter(({ tail }) => tail.index > removedThrough);
   let newerBytes = plainBytesOf(runs);
-  for (const [at, { header }] of runs.slice(0, -1).entries()) {
-    const { plainBytes } = header;
+  for (const [at, { plainBytes }] of runs.slice(0, -1).entries()) {
     newerBytes -= plainBytes;
     const inputs = runs.slice(at, at + INPUTS_MAX);
-    const ratio = SIZE_RATIOS[isQuiet ? 'quiet' : plainBytes < SMALL_RUN_BYTES ? 'small' : 'busy'];
+    const ratio =
+      SIZE_RATIOS[isQuiet ? 'quiet' : plainBytes < SMALL_RUN_BYTES ? 'small' : isBuilding ? 'building' : 'busy'];
     const areEnough = inputs.length >= INPUTS_MIN || (isQuiet && plainBytes + newerBytes >= PAIR_BYTES);
     if (areEnough && newerBytes >= ratio * plainBytes && isAllowed(inputs)) return inputs;
   }
+  const plain = isQuiet ? runs.findIndex((run) => run.awaitsCompression && run.plainBytes >= SMALL_RUN_BYTES) : -1;
+  const compressed = plain === -1 ? [] : runs.slice(plain, plain + INPUTS_MAX);
+  if (plain !== -1 && isAllowed(compressed)) return compressed;
   // Rewriting a run that has mostly expired frees the space of its expired postings.
   return runs.slice(0, 1).filter((run) => removedThrough > (run.after + run.tail.index) / 2 && isAllowed([run]));
 }
@@ -43,5 +51,5 @@ export function runsToMerge(all: readonly Run[], { removedThrough, isQuiet, isAl
  * much disk space.
  */
 export function plainBytesOf(runs: readonly Run[]): number {
-  return runs.reduce((sum, { header }) => sum + header.plainBytes, 0);
+  return runs.reduce((sum, { plainBytes }) => sum + plainBytes, 0);
 }

@@ -2,71 +2,91 @@ import type { TimeSlices } from '../../async/index.js';
 import { present } from '../../base/index.js';
 import { UNSLICED } from '../ports.js';
 import type { Block, Row } from './block.js';
-import type { IndexFolder, MergeJob } from './folder.js';
-import { isLinkKey } from './keys.js';
+import type { FileEntry, IndexFolder, MergeJob } from './folder.js';
 import { type Posting, readPosting } from './posting.js';
 import { purged } from './purge.js';
-import { Run, type RunSource, type StoredLeaf } from './run.js';
-import { RunWriter } from './run-writer.js';
+import { RunFile, type RunSource } from './run-file.js';
+import { type RunWriter, writeRun } from './run-writer.js';
+
+/** The leaves from one read. */
+interface Chunk {
+  readonly leaves: Iterator<Block, void>;
+  readonly mayHaveExpired: boolean;
+}
 
 interface Input {
-  readonly run: Run;
-  readonly chunks: AsyncIterator<StoredLeaf[], void>;
-  /** The remaining leaves of the current chunk. */
-  readonly leaves: Iterator<Block, void>;
+  /** The position of the run among the inputs. */
+  readonly rank: number;
+  readonly chunks: AsyncIterator<Chunk, void>;
+  readonly chunk: Chunk;
   leaf: Block;
   at: number;
   key: string;
 }
 
-/** Merges runs into one compressed run, without the postings that retention or the job's purge has removed. */
-export async function mergeRuns(
+/** Merges the files of runs, without the postings that retention or the job's purge has removed. */
+export function mergeRuns(
   folder: RunSource & Pick<IndexFolder, 'write'>,
   job: MergeJob,
   slices: TimeSlices = UNSLICED,
-): Promise<void> {
-  const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
-  const oldest = present(runs[0], 'no runs to merge');
-  const { format, incarnation, after, firstCounter } = oldest.header;
-  const { tail } = present(runs.at(-1), 'no runs to merge');
-  const { purgedThrough } = job;
-  const coverage = {
-    format,
-    incarnation,
-    after: Math.max(after, job.removedThrough),
-    tail,
-    firstCounter,
-    purgedThrough,
-  };
-  await folder.write(job.output, async (output) => {
-    const writer = new RunWriter(output, coverage, true);
-    if (job.purge === undefined) await mergeLeaves(runs, writer, job, slices);
-    else await purgeLeaves(oldest, writer, job, slices);
-    writer.finish();
-  });
+): Promise<FileEntry[]> {
+  return writeRun(folder, job, (writer) =>
+    job.purge === undefined
+      ? mergeLeaves(folder, writer, job, slices)
+      : purgeLeaves(new RunFile(folder, present(job.inputs[0]?.[0], 'no file to purge')), writer, job, slices),
+  );
 }
 
-async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
+async function mergeLeaves(folder: RunSource, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const inputs: Input[] = [];
-  for (const run of runs) inputs.push(...(await nextChunk({ run, chunks: run.leafChunks() })));
-  while (inputs.length > 0) {
-    const exhausted = copyRows(inputs, writer, job);
-    if (!enterNextLeaf(exhausted)) inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextChunk(exhausted)));
+  for (const [rank, files] of job.inputs.entries())
+    enqueue(inputs, await nextChunk({ rank, chunks: chunksOf(folder, files, job) }));
+  for (let input = inputs.pop(); input !== undefined; input = inputs.pop()) {
+    const { key, leaf } = input;
+    if (input.chunk.mayHaveExpired) copyPostings(key, leaf, leaf.row(input.at), writer, job);
+    else writer.add(key, leaf.bytes, leaf.row(input.at));
+    if (++input.at < leaf.rows) {
+      input.key = leaf.key(input.at);
+      enqueue(inputs, input);
+      continue;
+    }
+    enqueue(inputs, enterNextLeaf(input) ? input : await nextChunk(input));
+    if (writer.mustDrain) await writer.drain();
     if (slices.isDue) await slices.next();
   }
 }
 
+/** Keeps the input with the next row last. For equal keys the older run wins, which keeps postings in log order. */
+function enqueue(inputs: Input[], input: Input | undefined): void {
+  if (input === undefined) return;
+  let at = inputs.length;
+  for (; at > 0; at--) {
+    const other = inputs[at - 1] as Input;
+    if (other.rank < input.rank ? input.key < other.key : input.key <= other.key) break;
+    inputs[at] = other;
+  }
+  inputs[at] = input;
+}
+
+async function* chunksOf(folder: RunSource, files: readonly FileEntry[], job: MergeJob): AsyncGenerator<Chunk, void> {
+  for (const entry of files) {
+    const file = new RunFile(folder, entry);
+    const mayHaveExpired = entry.minIndex <= job.removedThrough;
+    for await (const chunk of file.leafChunks()) yield { leaves: file.leavesIn(chunk), mayHaveExpired };
+  }
+}
+
 /**
- * Copies a run without the purged data. Re-encodes only the leaves that change and the leaf before each of them,
+ * Copies a file without the purged data. Re-encodes only the leaves that change and the leaf before each of them,
  * because a leaf stores the first key of the next leaf.
  */
-async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
+async function purgeLeaves(file: RunFile, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const copy = (leaf: Block, isIntact: boolean): void => {
     if (isIntact && writer.addLeaf(leaf)) return;
     for (let at = 0; at < leaf.rows; at++) copyPostings(leaf.key(at), leaf, leaf.row(at), writer, job);
   };
   let previous: { readonly leaf: Block; readonly isKept: boolean } | undefined;
-  for await (const leaf of run.leaves()) {
+  for await (const leaf of file.leaves()) {
     const isKept = keepsAll(leaf, job);
     if (previous !== undefined) copy(previous.leaf, previous.isKept && isKept);
     previous = { leaf, isKept };
@@ -87,34 +107,20 @@ function keepsAll(leaf: Block, job: MergeJob): boolean {
   return true;
 }
 
-async function nextChunk({ run, chunks }: Pick<Input, 'run' | 'chunks'>): Promise<[Input] | []> {
-  const leaves = run.leavesIn((await chunks.next()).value ?? []);
-  const { done, value: leaf } = leaves.next();
-  return done === true ? [] : [{ run, chunks, leaves, leaf, at: 0, key: leaf.key(0) }];
+async function nextChunk({ rank, chunks }: Pick<Input, 'rank' | 'chunks'>): Promise<Input | undefined> {
+  const chunk = (await chunks.next()).value;
+  const leaf = chunk?.leaves.next().value;
+  return chunk && leaf ? { rank, chunks, chunk, leaf, at: 0, key: leaf.key(0) } : undefined;
 }
 
 /** Returns false at the end of the input's chunk. */
 function enterNextLeaf(input: Input): boolean {
-  const { done, value: leaf } = input.leaves.next();
+  const { done, value: leaf } = input.chunk.leaves.next();
   if (done === true) return false;
   input.leaf = leaf;
   input.at = 0;
   input.key = leaf.key(0);
   return true;
-}
-
-/** Copies rows in order until an input reaches the end of its leaf, and returns that input. */
-function copyRows(inputs: readonly Input[], writer: RunWriter, job: MergeJob): Input {
-  for (;;) {
-    // For equal keys the older run wins, which keeps postings in log order.
-    const input = inputs.reduce((least, other) => (other.key < least.key ? other : least));
-    const row = input.leaf.row(input.at);
-    if ((isLinkKey(input.key) ? 0 : input.run.after) >= job.removedThrough)
-      writer.add(input.key, input.leaf.bytes, row);
-    else copyPostings(input.key, input.leaf, row, writer, job);
-    if (++input.at === input.leaf.rows) return input;
-    input.key = input.leaf.key(input.at);
-  }
 }
 
 function copyPostings(key: string, leaf: Block, row: Row, writer: RunWriter, job: MergeJob): void {

@@ -16,7 +16,7 @@ export async function purgeOf(part: IndexPart, { through, counters }: Purge): Pr
     : undefined;
 }
 
-function rangesBetween(ranges: readonly CounterRange[], first: number, last: number): CounterRange[] {
+export function rangesBetween(ranges: readonly CounterRange[], first: number, last: number): CounterRange[] {
   if (last < first) return [];
   return ranges.slice(
     firstWhere(ranges, (range) => range[1] >= first),

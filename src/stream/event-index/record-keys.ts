@@ -96,6 +96,11 @@ export class RecordKeys {
     this.sink = sink;
   }
 
+  /** Whether {@link adding} has copied every event under its namespace. */
+  get hasCopiedAll(): boolean {
+    return this.namespaces.every(({ isCopied }) => isCopied);
+  }
+
   *adding(): Work<void> {
     const { record } = this;
     yield* this.grouping();

@@ -9,15 +9,15 @@ import {
   type Span,
 } from './posting.js';
 
-/** The B-tree of a run. */
+/** The B-tree of a file. */
 interface Tree {
-  readonly header: { readonly height: number; readonly rootOffset: number; readonly bytes: number };
+  readonly entry: { readonly height: number; readonly rootOffset: number; readonly bytes: number };
   block(offset: number, length: number, isLeaf: boolean): Block | Promise<Block>;
 }
 
 const NO_ROWS = new Block(Buffer.alloc(4));
 
-/** A position among the rows of a run. Its moves return a promise only if they wait for the disk. */
+/** A position among the rows of one file of a run. Its moves return a promise only if they wait for the disk. */
 export class RunCursor implements KeyCursor {
   private readonly tree: Tree;
   private leaf = NO_ROWS;
@@ -129,7 +129,7 @@ export class RunCursor implements KeyCursor {
   }
 
   private descend(key: string, index: number): Promise<void> | undefined {
-    const { height, rootOffset, bytes } = this.tree.header;
+    const { height, rootOffset, bytes } = this.tree.entry;
     this.left = undefined;
     return this.enter(key, index, { offset: rootOffset, count: bytes - rootOffset }, height);
   }
@@ -149,7 +149,7 @@ export class RunCursor implements KeyCursor {
   private search(key: string, index: number, block: Block, offset: number, height: number): Promise<void> | undefined {
     const found = block.lowerBound(key, index);
     if (height === 0) return this.arrive(block, offset, found);
-    // The sought key is greater than all keys of the run.
+    // The sought key is greater than all keys of the file.
     if (found === block.rows && block.compareKey(found - 1, key) < 0) return this.arrive(NO_ROWS, -1, 0);
     const at = Math.min(found, block.rows - 1);
     if (at > 0) this.left = { block, at: at - 1 };

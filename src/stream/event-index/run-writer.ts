@@ -1,155 +1,153 @@
+import { crc32 } from 'node:zlib';
 import { ByteSink, ByteSource } from '../../base/index.js';
-import { appendChecksum, type Block, BlockBuilder, type Row } from './block.js';
-import type { IndexOutput } from './folder.js';
-import { areRelated, holdsCopies, isLinkKey, KEY_KINDS, UNLISTED_TAGS } from './keys.js';
-import { blockSeed, encodeHeader, HEADER_BYTES, type RunCoverage } from './run.js';
+import type { Block, Row } from './block.js';
+import { FileWriter } from './file-writer.js';
+import type { FileEntry, FileRange, IndexFolder, RunTarget } from './folder.js';
+import { holdsCopies, KEY_KINDS } from './keys.js';
+import { encodeHeader, HEADER_BYTES, seedOf, soleEntry } from './run.js';
 
-/** A key with more postings than fit here continues in another row. */
-const ROW_BYTES = 1024;
+/** Receives the postings of a run, in order. */
+export interface RunWriter extends Pick<FileWriter, 'add' | 'addLeaf'> {
+  /** Whether finished files are waiting in memory. If so, await {@link drain} soon. */
+  readonly mustDrain: boolean;
+  drain(): Promise<void>;
+}
+
 /**
- * A lookup reads, verifies and decompresses a leaf in each run, so leaves are small. A leaf ends before the next
- * unrelated key once it has reached the size `unrelated`, before any new key at the size `key`, and before any row at
- * the size `row`. A small aggregate is therefore rarely split across leaves.
+ * Lists of ids count this many times toward the size of a file. They are dense, and one event is in several of them, so
+ * they would otherwise dominate the cost of a purge.
  */
-const LEAF_BYTES = { unrelated: 2048, key: 4096, row: 8192 };
-const INNER_BYTES = 4096;
-/** The minimum number of rows in an inner block, which keeps the tree shallow if keys are long. */
-const INNER_ROWS_MIN = 8;
-const WRITE_BYTES = 128 * 1024;
+const ID_LIST_WEIGHT = 8;
 
-/** Writes a run bottom-up, with one block per level in memory. */
-export class RunWriter {
-  private readonly output: IndexOutput;
-  private readonly coverage: RunCoverage;
-  private readonly compresses: boolean;
-  /** One builder per tree level, starting with the leaf. */
-  private readonly levels = [new BlockBuilder()];
-  private readonly unwritten = new ByteSink();
-  private writtenBytes = HEADER_BYTES;
-  private plainBytes = HEADER_BYTES;
-  private hasUnlistedTags = false;
-  private hasLinks: true | undefined;
-  private readonly row = { key: '', index: 0, eventsBefore: 0, count: 0, postings: new ByteSink() };
+/** Writes and fsyncs the files of a run, except for its manifest. */
+export async function writeRun(
+  folder: Pick<IndexFolder, 'write'>,
+  target: RunTarget,
+  fill: (writer: RunWriter) => Promise<void>,
+): Promise<FileEntry[]> {
+  const { coverage, compresses } = target;
+  if (coverage.format === 3) {
+    const writer = new SplitWriter(folder, target);
+    await fill(writer);
+    return await writer.finish();
+  }
+  const files: FileEntry[] = [];
+  await folder.write(target.output, async (output) => {
+    const file = new FileWriter(output, { format: 2, seed: seedOf(coverage), start: HEADER_BYTES, compresses });
+    await fill({
+      add: file.add.bind(file),
+      addLeaf: file.addLeaf.bind(file),
+      mustDrain: false,
+      drain: async () => undefined,
+    });
+    const layout = file.finish();
+    output.write(encodeHeader({ ...coverage, ...layout, format: 2 }), 0);
+    files.push(soleEntry(coverage, layout));
+  });
+  return files;
+}
 
-  constructor(output: IndexOutput, coverage: RunCoverage, compresses: boolean) {
-    const { format, incarnation, after, tail, firstCounter, purgedThrough } = coverage;
-    this.output = output;
-    this.coverage = { format, incarnation, after, tail, firstCounter, purgedThrough };
-    this.compresses = compresses;
+interface OpenFile {
+  readonly name: string;
+  readonly seed: number;
+  readonly writer: FileWriter;
+  readonly range: { -readonly [Field in keyof FileRange]: FileRange[Field] };
+  weightedBytes: number;
+}
+
+/** Splits postings into files. No file refers to a key or a count of another, so each can be replaced alone. */
+class SplitWriter implements RunWriter {
+  private readonly folder: Pick<IndexFolder, 'write'>;
+  private readonly target: RunTarget;
+  private readonly files: FileEntry[] = [];
+  private storedFiles = 0;
+  /** The content of the finished files that are not stored yet, followed by that of the open file. */
+  private readonly content = new ByteSink();
+  private file: OpenFile | undefined;
+
+  constructor(folder: Pick<IndexFolder, 'write'>, target: RunTarget) {
+    this.folder = folder;
+    this.target = target;
   }
 
-  /** Adds encoded postings. Calls must be ordered by key and then by log index. */
-  add(key: string, source: Uint8Array, { index, count, start, end }: Omit<Row, 'offset'>): void {
-    const { row } = this;
-    const isSameKey = key === row.key;
-    const isFull = row.postings.byteLength + end - start > ROW_BYTES;
-    // A link key can have several postings for one record. Cursors find them all only if they share a row.
-    if (!isSameKey || (isFull && !(isLinkKey(key) && new ByteSource(source, start).varint() === row.index))) {
-      this.finishRow();
-      row.eventsBefore = isSameKey ? row.eventsBefore + row.count : 0;
-      row.key = key;
-      row.count = 0;
+  add(key: string, source: Uint8Array, row: Omit<Row, 'offset'>): void {
+    const firstIndex = new ByteSource(source, row.start).varint();
+    if (this.file !== undefined && this.file.weightedBytes >= this.target.fileBytes) {
+      // The postings that a link key has for one record must stay together.
+      const { lastKey, lastIndex } = this.file.range;
+      if (key !== lastKey || firstIndex !== lastIndex) this.finishFile();
     }
-    row.index = index;
-    row.count += count;
-    row.postings.append(source, start, end);
+    this.file ??= this.startFile(key, firstIndex);
+    this.file.writer.add(key, source, row);
+    noteRow(this.file, key, firstIndex, row);
   }
 
-  /**
-   * Adds a leaf of another run without encoding it again. The next key that is added must be the leaf's `nextKey`.
-   * Returns false, and adds nothing, if the leaf counts events of its first key that this run lacks.
-   */
   addLeaf(leaf: Block): boolean {
-    const { row, unwritten } = this;
-    const { stored } = leaf;
-    const firstKey = leaf.key(0);
-    const eventsBefore = firstKey === row.key ? row.eventsBefore + row.count : 0;
-    if (stored === undefined || leaf.row(0).offset !== eventsBefore) return false;
-    this.finishRow();
-    if (this.builder(0).rows > 0) this.finishChild(0, firstKey);
-    const [offset, start] = [this.size, unwritten.byteLength];
-    unwritten.append(stored, 0, stored.byteLength);
-    appendChecksum(unwritten, start, blockSeed(this.coverage, offset));
-    this.plainBytes += leaf.bytes.byteLength;
-    const last = leaf.row(leaf.rows - 1);
-    row.key = leaf.key(leaf.rows - 1);
-    if (firstKey <= UNLISTED_TAGS && UNLISTED_TAGS <= row.key) this.hasUnlistedTags = true;
-    if (firstKey.charCodeAt(0) <= KEY_KINDS.link && KEY_KINDS.link <= row.key.charCodeAt(0))
-      for (let at = 0; at < leaf.rows && !this.hasLinks; at++) if (isLinkKey(leaf.key(at))) this.hasLinks = true;
-    row.eventsBefore = last.offset + last.count;
-    row.count = 0;
-    this.addChild(1, row.key, last.index, offset);
+    const { file } = this;
+    if (file === undefined || !file.writer.addLeaf(leaf)) return false;
+    for (let at = 0; at < leaf.rows; at++) {
+      const row = leaf.row(at);
+      noteRow(file, leaf.key(at), new ByteSource(leaf.bytes, row.start).varint(), row);
+    }
     return true;
   }
 
-  finish(): void {
-    this.finishRow();
-    let height = 0;
-    for (; height < this.levels.length - 1; height++) if (this.builder(height).rows > 0) this.finishChild(height);
-    const rootOffset = this.finishBlock(height);
-    this.write();
-    const { writtenBytes: bytes, plainBytes, hasUnlistedTags, hasLinks } = this;
-    this.output.write(
-      encodeHeader({ ...this.coverage, height, rootOffset, bytes, plainBytes, hasUnlistedTags, hasLinks }),
-      0,
-    );
+  get mustDrain(): boolean {
+    return this.storedFiles < this.files.length;
   }
 
-  private get size(): number {
-    return this.writtenBytes + this.unwritten.byteLength;
+  async drain(): Promise<void> {
+    let rest = this.content.bytes;
+    for (const { name, bytes } of this.files.slice(this.storedFiles)) {
+      await this.folder.write(name, async (output) => output.write(rest.subarray(0, bytes), 0));
+      rest = rest.subarray(bytes);
+    }
+    this.storedFiles = this.files.length;
+    const started = Buffer.from(rest);
+    this.content.clear();
+    this.content.append(started, 0, started.byteLength);
   }
 
-  private finishRow(): void {
-    const { key, index, eventsBefore, count, postings } = this.row;
-    if (count === 0) return;
-    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
-    if (isLinkKey(key)) this.hasLinks = true;
-    const leaf = this.builder(0);
-    if (endsBefore(leaf, key, postings.byteLength)) this.finishChild(0, key);
-    leaf.addRow(key, index, eventsBefore, count);
-    postings.moveTo(leaf.sink);
+  async finish(): Promise<FileEntry[]> {
+    this.finishFile();
+    await this.drain();
+    return this.files;
   }
 
-  private builder(level: number): BlockBuilder {
-    this.levels[level] ??= new BlockBuilder();
-    return this.levels[level];
+  private startFile(key: string, index: number): OpenFile {
+    const { output, coverage, compresses } = this.target;
+    const name = `${output}${this.files.length}.part`;
+    const seed = crc32(name, seedOf(coverage));
+    const write = (bytes: Uint8Array): void => this.content.append(bytes, 0, bytes.byteLength);
+    const writer = new FileWriter({ write }, { format: 3, seed, start: 0, compresses });
+    const range = {
+      firstKey: key,
+      firstIndex: index,
+      lastKey: key,
+      lastIndex: index,
+      lastKeyEvents: 0,
+      minIndex: index,
+      maxIndex: index,
+    };
+    return { name, seed, writer, range, weightedBytes: 0 };
   }
 
-  private finishChild(level: number, nextKey = ''): void {
-    const { lastKey, lastIndex } = this.builder(level);
-    this.addChild(level + 1, lastKey, lastIndex, this.finishBlock(level, nextKey));
-  }
-
-  /** Adds the block that was written last to its parent. */
-  private addChild(level: number, lastKey: string, lastIndex: number, offset: number): void {
-    const length = this.size - offset;
-    const parent = this.builder(level);
-    if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level);
-    parent.addRow(lastKey, lastIndex, offset, length);
-    if (this.unwritten.byteLength >= WRITE_BYTES) this.write();
-  }
-
-  /** Returns the block's offset. */
-  private finishBlock(level: number, nextKey = ''): number {
-    const offset = this.size;
-    const builder = this.builder(level);
-    // Compress only leaves with copies of events. Other keys gain little from compression, and it would slow their
-    // lookups.
-    const mayCompress = this.compresses && level === 0 && holdsCopies(builder.lastKey);
-    this.plainBytes += builder.finish(this.unwritten, blockSeed(this.coverage, offset), nextKey, mayCompress);
-    return offset;
-  }
-
-  private write(): void {
-    this.output.write(this.unwritten.bytes, this.writtenBytes);
-    this.writtenBytes = this.size;
-    this.unwritten.clear();
+  private finishFile(): void {
+    if (this.file === undefined) return;
+    const { name, seed, writer, range } = this.file;
+    this.files.push({ name, seed, ...writer.finish(), ...range });
+    this.file = undefined;
   }
 }
 
-/** A large row gets a separate leaf, so that lookups of its neighbors do not read it. */
-function endsBefore({ sink: { byteLength }, lastKey }: BlockBuilder, key: string, rowBytes: number): boolean {
-  if (byteLength >= LEAF_BYTES.row || (byteLength > 0 && rowBytes >= LEAF_BYTES.row)) return true;
-  if (byteLength < LEAF_BYTES.unrelated || key === lastKey) return false;
-  return byteLength >= LEAF_BYTES.key || !areRelated(lastKey, key);
+function noteRow(file: OpenFile, key: string, firstIndex: number, row: Omit<Row, 'offset'>): void {
+  const { range } = file;
+  const isSameKey = key === range.lastKey;
+  const weight = holdsCopies(key) || key.charCodeAt(0) === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT;
+  file.weightedBytes += weight * (row.end - row.start + (isSameKey ? 0 : key.length));
+  range.lastKeyEvents = row.count + (isSameKey ? range.lastKeyEvents : 0);
+  range.lastKey = key;
+  range.lastIndex = row.index;
+  range.minIndex = Math.min(range.minIndex, firstIndex);
+  range.maxIndex = Math.max(range.maxIndex, row.index);
 }

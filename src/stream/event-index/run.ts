@@ -1,91 +1,97 @@
-import { asciiText, ByteSink, firstWhere, present } from '../../base/index.js';
+import { asciiText, ByteSink } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { appendChecksum, Block, CHECKSUM_BYTES, type Row, verified } from './block.js';
-import { IndexFault, type IndexFolder } from './folder.js';
-import type { Coverage, IndexFormat, IndexPart } from './posting.js';
+import { appendChecksum, verified } from './block.js';
+import { type FileEntry, IndexFault, type RunCoverage, type TreeLayout } from './folder.js';
+import type { Coverage, IndexFormat, IndexPart, KeyCursor } from './posting.js';
 import { RunCursor } from './run-cursor.js';
+import { type BlockCache, RunFile, type RunSource } from './run-file.js';
 import { Shapes } from './shapes.js';
+import { SplitCursor } from './split-cursor.js';
 
-/** The part of a log that a run covers. */
-export interface RunCoverage extends Coverage {
-  readonly format: IndexFormat;
-  readonly incarnation: string;
-}
+/*
+ * The file that names a run starts with a header. In format 2, the run's only B-tree follows. In format 3, the file is a
+ * manifest: the header is followed by a JSON array with the `ENTRY_FIELDS` of each of the run's files, and a CRC-32.
+ */
 
 export interface RunHeader extends RunCoverage {
-  /** The number of levels above the leaves. */
-  readonly height: number;
-  /** The root is the last block of the file. */
-  readonly rootOffset: number;
-  readonly bytes: number;
-  /** The approximate size without compression. */
-  readonly plainBytes: number;
-  /** Default: true. */
-  readonly hasUnlistedTags?: boolean;
-  readonly hasLinks?: true | undefined;
+  /** Whether the run is part of an unfinished rebuild, and so is not queried. */
+  readonly isStaged?: boolean;
+  /** Whether compression was skipped to save time. */
+  readonly awaitsCompression?: boolean;
 }
+
+type StoredHeader =
+  // Release 0.3.0 may omit both flags.
+  | (RunHeader & Partial<TreeLayout> & Omit<TreeLayout, 'hasUnlistedTags' | 'hasLinks'> & { readonly format: 2 })
+  | (RunHeader & { readonly format: 3; readonly listBytes: number });
 
 /** The header is JSON, padded with spaces and followed by its CRC-32. */
 export const HEADER_BYTES = 512;
 
-/**
- * The extension of run files. Release 0.2.0 deletes these files and builds its own index, just as this release deletes
- * the `.keys` files of 0.2.0.
- */
-const RUN_EXTENSION = '.run';
+const ENTRY_FIELDS = [
+  ...['name', 'seed', 'height', 'rootOffset', 'bytes', 'plainBytes', 'hasUnlistedTags', 'hasLinks'],
+  ...['firstKey', 'firstIndex', 'lastKey', 'lastIndex', 'lastKeyEvents', 'minIndex', 'maxIndex'],
+] as readonly (keyof FileEntry)[];
 
-export function runName({ after, tail, purgedThrough }: Coverage): string {
-  return `${after}-${tail.index}-${purgedThrough}${RUN_EXTENSION}`;
+/** Release 0.2.0 deletes these files and builds its own index, just as this release deletes its `.keys` files. */
+export function runName({ format, after, tail, purgedThrough, isStaged }: RunHeader): string {
+  return `${after}-${tail.index}-${purgedThrough}.${format === 2 ? 'run' : isStaged ? 'staged' : 'manifest'}`;
 }
 
 export function isRunName(name: string): boolean {
-  return name.endsWith(RUN_EXTENSION);
+  return /\.(run|manifest|staged)$/.test(name);
 }
 
 /** Orders runs by their start. Among those with the same start, the one that has replaced the others comes first. */
-export function compareRuns(left: Coverage, right: Coverage): number {
-  return left.after - right.after || right.tail.index - left.tail.index || right.purgedThrough - left.purgedThrough;
+export function compareRuns(left: RunCoverage, right: RunCoverage): number {
+  const byRange = left.after - right.after || right.tail.index - left.tail.index;
+  return byRange || right.format - left.format || right.purgedThrough - left.purgedThrough;
 }
 
-export function encodeHeader(header: RunHeader): Uint8Array {
-  const sink = new ByteSink(HEADER_BYTES);
-  sink.latin1(JSON.stringify(header).padEnd(HEADER_BYTES - 4));
-  appendChecksum(sink, 0, 0);
+/** Copies only these fields, so that the result can be stored or sent to a thread. */
+export function coverageOf(run: RunCoverage): RunCoverage {
+  const { format, incarnation, after, tail, firstCounter, purgedThrough, omitsTagNames } = run;
+  return { format, incarnation, after, tail, firstCounter, purgedThrough, ...(omitsTagNames && { omitsTagNames }) };
+}
+
+export function encodeHeader(header: StoredHeader): Uint8Array {
+  return withChecksum(JSON.stringify(header).padEnd(HEADER_BYTES - 4), 0);
+}
+
+export function encodeManifest(header: RunHeader, files: readonly FileEntry[]): Uint8Array {
+  const rows = files.map((file) => ENTRY_FIELDS.map((field) => file[field]));
+  const list = withChecksum(JSON.stringify(rows), seedOf(header));
+  return Buffer.concat([encodeHeader({ ...header, format: 3, listBytes: list.byteLength }), list]);
+}
+
+function decodeEntry(row: readonly unknown[]): FileEntry {
+  return Object.fromEntries(ENTRY_FIELDS.map((field, at) => [field, row[at]])) as unknown as FileEntry;
+}
+
+function withChecksum(text: string, seed: number): Uint8Array {
+  const sink = new ByteSink(text.length + 4);
+  sink.latin1(text);
+  appendChecksum(sink, 0, seed);
   return sink.bytes;
 }
 
-/** Ties a block's checksum to its run and position, so that a misplaced block is detected. */
-export function blockSeed({ after, tail, purgedThrough }: RunCoverage, offset: number): number {
-  return (tail.checksum ^ Math.imul(after, 0x9e3779b1) ^ Math.imul(purgedThrough, 0x85ebca6b) ^ offset) >>> 0;
+/** Ties checksums to a run, so that a file of another log or from before a purge is detected. */
+export function seedOf({ after, tail, purgedThrough }: Coverage): number {
+  return (tail.checksum ^ Math.imul(after, 0x9e3779b1) ^ Math.imul(purgedThrough, 0x85ebca6b)) >>> 0;
 }
 
-/** Limits the memory that the cached blocks of all runs use. */
-export interface BlockCache {
-  /** Adds a block to a run's `cached`, and removes it again later. */
-  keep(cached: Map<number, Block>, offset: number, block: Block, isLeaf: boolean): void;
+/** Describes the file of a run of format 2, which may hold any key. */
+export function soleEntry(coverage: RunCoverage, layout: TreeLayout): FileEntry {
+  const keys = { firstKey: '', firstIndex: 0, lastKey: '\xff', lastIndex: 0, lastKeyEvents: 0 };
+  const span = { minIndex: layout.hasLinks ? 1 : coverage.after + 1, maxIndex: coverage.tail.index };
+  return { name: runName(coverage), seed: seedOf(coverage), ...layout, ...keys, ...span };
 }
 
-/** A pass over all leaves reads this much at a time. */
-const READ_AHEAD_BYTES = 256 * 1024;
-
-/** A leaf that has not been verified or decompressed. */
-export interface StoredLeaf {
-  readonly stored: Uint8Array;
-  readonly offset: number;
-}
-
-export interface RunSource extends Pick<IndexFolder, 'read'> {
-  /**
-   * Frees a chunk of leaves, once two further chunks have been read. Set it only for a single pass that keeps no older
-   * leaf than the previous one.
-   */
-  readonly free?: (bytes: Uint8Array) => void;
-}
-
-/** A run: an immutable file of sorted keys and their postings, like an SSTable. */
-export class Run implements IndexPart {
+/** The sorted postings of a range of the log. A purge or a repair creates a new run, which shares unchanged files. */
+export class Run implements IndexPart, RunHeader {
   readonly name: string;
-  readonly header: RunHeader;
+  readonly format: IndexFormat;
+  readonly incarnation: string;
   readonly after: number;
   readonly tail: LogTail;
   readonly firstCounter: number;
@@ -94,45 +100,51 @@ export class Run implements IndexPart {
    * found nothing to remove.
    */
   purgedThrough: number;
-  /** Verified blocks by offset. */
-  readonly cached = new Map<number, Block>();
-  /** Undefined if no block is to be cached. */
-  cache: BlockCache | undefined;
-  private readonly folder: RunSource;
+  readonly isStaged: boolean;
+  readonly awaitsCompression: boolean;
+  readonly omitsTagNames: boolean;
+  readonly files: readonly RunFile[];
+  readonly bytes: number;
+  readonly plainBytes: number;
+  readonly hasUnlistedTags: boolean;
+  readonly hasLinks: boolean;
+  /** The files that await their rebuild. Their intact blocks remain readable. */
+  readonly corrupt = new Set<RunFile>();
   private knownShapes: Shapes | undefined;
-  /** The chunks that `folder.free` has not been called for, oldest first. */
-  private readonly chunks: Uint8Array[] = [];
 
-  private constructor(folder: RunSource, name: string, header: RunHeader, cache?: BlockCache) {
-    this.folder = folder;
-    this.name = name;
-    this.header = header;
+  constructor(header: RunHeader, files: readonly RunFile[]) {
+    this.name = runName(header);
+    this.format = header.format;
+    this.incarnation = header.incarnation;
     this.after = header.after;
     this.tail = header.tail;
     this.firstCounter = header.firstCounter;
     this.purgedThrough = header.purgedThrough;
-    this.cache = cache;
+    this.isStaged = header.isStaged === true;
+    this.awaitsCompression = header.awaitsCompression === true;
+    this.omitsTagNames = header.omitsTagNames === true;
+    this.files = files;
+    this.bytes = files.reduce((sum, { entry }) => sum + entry.bytes, 0);
+    this.plainBytes = files.reduce((sum, { entry }) => sum + entry.plainBytes, 0);
+    this.hasUnlistedTags = files.some(({ entry }) => entry.hasUnlistedTags);
+    this.hasLinks = files.some(({ entry }) => entry.hasLinks);
   }
 
+  /** Reads only the named file. */
   static async open(folder: RunSource, name: string, cache?: BlockCache): Promise<Run> {
-    const json = asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name));
-    const header = JSON.parse(json) as RunHeader;
+    const header = JSON.parse(asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name))) as StoredHeader;
     const { format } = header;
     if (format !== 2 && format !== 3) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
     if (name !== runName(header)) throw new IndexFault('corrupt', `${name} has the content of ${runName(header)}`);
-    return new Run(folder, name, header, cache);
-  }
-
-  get format(): IndexFormat {
-    return this.header.format;
-  }
-
-  get hasUnlistedTags(): boolean {
-    return this.header.hasUnlistedTags ?? true;
-  }
-
-  get hasLinks(): boolean {
-    return this.header.hasLinks === true;
+    if (header.format === 2) {
+      const { height, rootOffset, bytes, plainBytes, hasUnlistedTags = true, hasLinks = false } = header;
+      const entry = soleEntry(header, { height, rootOffset, bytes, plainBytes, hasUnlistedTags, hasLinks });
+      return new Run(header, [new RunFile(folder, entry, cache)]);
+    }
+    const list = verified(await folder.read(name, HEADER_BYTES, header.listBytes), seedOf(header), name);
+    const rows = JSON.parse(list.toString('latin1')) as unknown[][];
+    const files = rows.map((row) => new RunFile(folder, decodeEntry(row), cache));
+    return new Run(header, files);
   }
 
   shapes(): Shapes | Promise<Shapes> {
@@ -144,78 +156,13 @@ export class Run implements IndexPart {
     return this.knownShapes;
   }
 
-  cursor(): RunCursor {
-    return new RunCursor(this);
-  }
-
-  /** Returns a promise only if the read must wait for the disk. */
-  block(offset: number, length: number, isLeaf: boolean): Block | Promise<Block> {
-    const known = this.cached.get(offset);
-    if (known !== undefined) return known;
-    const stored = this.folder.read(this.name, offset, length);
-    if (stored instanceof Promise) return stored.then((bytes) => this.remember(bytes, offset, isLeaf));
-    return this.remember(stored, offset, isLeaf);
-  }
-
-  /** Every leaf, in order. */
-  async *leaves(): AsyncGenerator<Block, void, undefined> {
-    for await (const chunk of this.leafChunks()) yield* this.leavesIn(chunk);
+  cursor(): KeyCursor {
+    const { files } = this;
+    return files.length === 1 && files[0] !== undefined ? new RunCursor(files[0]) : new SplitCursor(files);
   }
 
   /** Checks the checksum of every block. */
   async verify(): Promise<void> {
-    for await (const chunk of this.leafChunks())
-      for (const { stored, offset } of chunk) verified(stored, blockSeed(this.header, offset), this.name);
-  }
-
-  /** Decodes the leaves of a chunk, one at a time. */
-  *leavesIn(chunk: readonly StoredLeaf[]): Generator<Block, void, undefined> {
-    for (const { stored, offset } of chunk) {
-      const leaf = this.decode(stored, offset);
-      leaf.stored = stored.subarray(0, -CHECKSUM_BYTES);
-      if (leaf.rows > 0) yield leaf;
-    }
-  }
-
-  /** Every leaf, in order. The leaves of one chunk come from one read. */
-  async *leafChunks(
-    offset = this.header.rootOffset,
-    length = this.header.bytes - offset,
-    height = this.header.height,
-  ): AsyncGenerator<StoredLeaf[], void, undefined> {
-    const stored = await this.folder.read(this.name, offset, length);
-    if (height === 0) {
-      yield [{ stored, offset }];
-      return;
-    }
-    const block = this.decode(stored, offset);
-    const children = Array.from({ length: block.rows }, (_, at) => block.row(at));
-    if (height > 1) for (const child of children) yield* this.leafChunks(child.offset, child.count, height - 1);
-    else while (children.length > 0) yield await this.takeChunk(children);
-  }
-
-  /** Reads the first leaves of a list, and removes them from it. */
-  private async takeChunk(leaves: Row[]): Promise<StoredLeaf[]> {
-    const start = leaves[0]?.offset ?? 0;
-    const fitting = firstWhere(leaves, ({ offset, count }) => offset + count - start > READ_AHEAD_BYTES);
-    const taken = leaves.splice(0, Math.max(1, fitting));
-    const last = present(taken.at(-1), 'no leaves to read');
-    const bytes = await this.folder.read(this.name, start, last.offset + last.count - start);
-    const unused = this.folder.free !== undefined && this.chunks.push(bytes) > 2 ? this.chunks.shift() : undefined;
-    if (unused !== undefined) this.folder.free?.(unused);
-    return taken.map(({ offset, count }) => ({
-      offset,
-      stored: bytes.subarray(offset - start, offset - start + count),
-    }));
-  }
-
-  private decode(stored: Uint8Array, offset: number): Block {
-    return Block.open(stored, blockSeed(this.header, offset), this.name);
-  }
-
-  private remember(stored: Uint8Array, offset: number, isLeaf: boolean): Block {
-    const block = this.decode(stored, offset);
-    if (!this.cached.has(offset)) this.cache?.keep(this.cached, offset, block, isLeaf);
-    return block;
+    for (const file of this.files) await file.verify();
   }
 }

@@ -35,6 +35,10 @@ export class TagNames {
   /** The previous event's names, each with its colon, and their suffix. The next event usually has the same. */
   private last = { prefixes: [] as string[], suffix: '' };
 
+  get isFull(): boolean {
+    return this.suffixes.size >= SUFFIXES_MAX;
+  }
+
   /** Returns {@link suffixOfTags}, or an empty string if the table has too many different suffixes. */
   suffixOf(tags: readonly string[] | undefined): string {
     if (tags === undefined) return '';

@@ -57,7 +57,7 @@ test(
     for (const node of cluster.nodes) {
       assert.deepEqual(await tracedBy(node, order.id), expected);
       await until(`node ${node.actor} has indexes`, () =>
-        indexesOf(cluster, node).some((path) => path.endsWith('.run')),
+        indexesOf(cluster, node).some((path) => path.endsWith('.manifest')),
       );
     }
 

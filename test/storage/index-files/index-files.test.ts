@@ -7,10 +7,10 @@ import { finish } from '../../../src/base/index.js';
 import { nodeFiles } from '../../../src/storage/disk/index.js';
 import { InlineReads } from '../../../src/storage/disk/inline-reads.js';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
-import { mergeRuns } from '../../../src/stream/event-index/index.js';
+import { type FileEntry, mergeRuns } from '../../../src/stream/event-index/index.js';
 import { MemoryTable } from '../../../src/stream/event-index/memory-table.js';
-import { runName } from '../../../src/stream/event-index/run.js';
-import { RunWriter } from '../../../src/stream/event-index/run-writer.js';
+import { coverageOf } from '../../../src/stream/event-index/run.js';
+import { writeRun } from '../../../src/stream/event-index/run-writer.js';
 import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
 import { recordsOf } from '../event-records.js';
 import { scratchDirectory } from '../fixture.js';
@@ -33,47 +33,50 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
     Array.from({ length: 500 }, (_, at) => `/a/${at}`),
     4 * recordsPerRun,
   );
-  const inputs: string[] = [];
-  let table = new MemoryTable(EMPTY_LOG_TAIL, 0, 2);
+  const inputs: FileEntry[][] = [];
+  let table = new MemoryTable(EMPTY_LOG_TAIL, 0, 3);
+  const target = { fileBytes: 1024 * 1024, compresses: false };
   while (inputs.length < 4) {
     for (const record of records.splice(0, recordsPerRun)) finish(table.adding(record));
-    const coverage = { incarnation: '', ...table };
-    inputs.push(runName(table));
-    await folder.write(runName(table), async (output) => finish(table.writing(new RunWriter(output, coverage, false))));
-    table = new MemoryTable(table.tail, 0, 2);
+    const run = { ...target, coverage: coverageOf({ incarnation: '', ...table }), output: `${inputs.length}-` };
+    inputs.push(
+      await writeRun(folder, { ...run, fileBytes: 2 ** 30 }, async (writer) => finish(table.writing(writer))),
+    );
+    table = new MemoryTable(table.tail, 0, 3);
   }
-  const job = { inputs, output: 'merged', removedThrough: 20, purgedThrough: 0 };
-  return { directory, folder, openFiles, job, name: inputs[1] ?? assert.fail() };
+  const coverage = coverageOf({ incarnation: '', ...table, after: 20 });
+  const job = { ...target, coverage, inputs, output: 'merged-', removedThrough: 20 };
+  const contentOf = (files: FileEntry[]) =>
+    Promise.all(files.map(async (file) => [file, await readFile(join(directory, file.name))]));
+  return { directory, folder, openFiles, job, contentOf, name: inputs[1]?.[0]?.name ?? assert.fail() };
 }
 
 test('a merge on a thread writes the same run, and reports a corrupt input', async (t) => {
   const { mergeInThread } = await import(BUILT);
-  const { directory, folder, openFiles, job, name } = await withRuns(t);
+  const { directory, folder, openFiles, job, name, contentOf } = await withRuns(t);
   const { signal } = new AbortController();
-  await mergeRuns(folder, { ...job, output: 'inline' });
+  const inline = await contentOf(await mergeRuns(folder, job));
   assert.equal(openFiles.size, 2);
-  await mergeInThread(directory, job, signal);
-  assert.deepEqual(await readFile(join(directory, 'merged')), await readFile(join(directory, 'inline')));
+  for (const [{ name }] of inline) await folder.remove(name);
+  assert.deepEqual(await contentOf(await mergeInThread(directory, job, signal)), inline);
   await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(7, 600, 610));
-  await assert.rejects(mergeInThread(directory, job, signal), { kind: 'corrupt' });
+  await assert.rejects(mergeInThread(directory, job, signal), { kind: 'corrupt', file: name });
 });
 
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
   const { mergeInThread } = await import(BUILT);
-  const { directory, folder, job } = await withRuns(t, 2000);
+  const { directory, folder, job, name, contentOf } = await withRuns(t, 2000);
   // The thread frees a chunk of 256 KiB when it has read two more.
-  assert.ok((await readFile(join(directory, job.inputs[0] ?? ''))).byteLength > 3 * 256 * 1024);
+  assert.ok((await readFile(join(directory, name))).byteLength > 3 * 256 * 1024);
   const purge = { through: 200, counters: [[100, 120]] as const };
-  const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged', purge }];
+  const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged-', fileBytes: 2 ** 30, purge }];
   const stop = new AbortController();
   const stopped = mergeInThread(directory, { ...job, output: 'stopped' }, stop.signal);
   const others = jobs.map((each) => mergeInThread(directory, each, new AbortController().signal));
   stop.abort();
   await Promise.all([assert.rejects(stopped, { kind: 'unavailable' }), ...others]);
-  for (const each of jobs) {
-    await mergeRuns(folder, { ...each, output: 'inline' });
-    assert.deepEqual(await readFile(join(directory, each.output)), await readFile(join(directory, 'inline')));
-  }
+  for (const [at, each] of jobs.entries())
+    assert.deepEqual(await contentOf(await others[at]), await contentOf(await mergeRuns(folder, each)));
 });
 
 test('reads become asynchronous after a slow read, and inline again later', () => {

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileQuery, type NewEvent, type QueryTerms } from '../../../src/event/index.js';
 import { eventsInRows } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
-import { filled, sizeOf } from './filled-stream.js';
+import { filled, namesIn, sizeOf } from './filled-stream.js';
 
 const EVENTS = 8000;
 const ACCOUNTS = 400;
@@ -23,7 +23,7 @@ function eventAt(at: number): NewEvent {
 const { cluster, stream, storage, files } = await filled(eventAt, 256 * 1024, EVENTS);
 // An idle index is flushed, merged and closed.
 await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
-const runs = files.files.size;
+const runs = namesIn(files, '.manifest').length;
 const countersOf = (first: number, step: number) =>
   Array.from({ length: Math.ceil((EVENTS - first + 1) / step) }, (_, at) => first + at * step);
 

@@ -1,10 +1,11 @@
 /** A stream with an index on in-memory files, whose reads can be counted. */
-import { LIMITS } from '../../../src/base/index.js';
+import { LIMITS, present } from '../../../src/base/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+import { leavesOf } from '../../support/index-leaves.js';
 
 const data = Buffer.alloc(20);
 export const ACCOUNTS = 2000;
@@ -14,14 +15,48 @@ export const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at %
 /**
  * Creates one node whose events are stored 100 per record and are not cached. The event at position 0 has counter 1.
  */
-export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000) {
+export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000, format = 3) {
   const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
+  allowFormat(cluster, format);
   await cluster.elect(1);
   const stream = cluster.stream(1);
   await append(cluster, eventAt, count);
   await cluster.advance(LIMITS.indexTickMs);
   const { storage, streams } = cluster.node(1);
   return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
+}
+
+/** Makes a node's index behave as if the cluster version allowed this format. Call it again after a restart. */
+export function allowFormat(cluster: TestCluster, format: number, actor = 1): void {
+  const { index } = cluster.stream(actor);
+  formats.set(index, format);
+  Object.assign(index['options'], { format: () => formats.get(index) });
+}
+
+const formats = new WeakMap<object, number>();
+
+export function namesIn({ files }: MemoryIndexFiles, extension: string): string[] {
+  return [...files.keys()].filter((name) => name.endsWith(extension));
+}
+
+/** The names of the files that hold a text, also in compressed blocks. */
+export async function filesWith(text: string, { files }: MemoryIndexFiles): Promise<string[]> {
+  const contentOf = (name: string) => present(files.get(name), name).content;
+  const found: string[] = [];
+  for (const name of files.keys()) {
+    const contents = [name, contentOf(name), ...(await leavesOf(name, [...files.keys()], contentOf))];
+    if (contents.some((content) => content.includes(text))) found.push(name);
+  }
+  return found;
+}
+
+export async function finished<Result>(cluster: TestCluster, call: Promise<Result>): Promise<Result> {
+  let isDone = false;
+  void Promise.allSettled([call]).then(() => {
+    isDone = true;
+  });
+  await cluster.advanceUntil('the call ends', 5000, () => isDone);
+  return await call;
 }
 
 export async function append(cluster: TestCluster, eventAt: typeof deposit, count: number): Promise<void> {

@@ -1,24 +1,23 @@
 /** A purge removes every trace of erased events from the index, and nothing else. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
 import { compileQuery, type NewEvent } from '../../../src/event/index.js';
 import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
 import { BlockBuilder } from '../../../src/stream/event-index/block.js';
 import { namespaceKeyIn } from '../../../src/stream/event-index/id-pages.js';
-import { KEY_KINDS } from '../../../src/stream/event-index/keys.js';
+import { KEY_KINDS, mayRepeatRecord } from '../../../src/stream/event-index/keys.js';
 import { rowsIn } from '../../../src/stream/event-index/point-lookup.js';
 import { FORMS, idsOf, type Posting, WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
-import { isRunName, Run } from '../../../src/stream/event-index/run.js';
-import { RunWriter } from '../../../src/stream/event-index/run-writer.js';
+import { FileWriter } from '../../../src/stream/event-index/file-writer.js';
 import type { Stream } from '../../../src/stream/index.js';
 import { eventOfRow, eventToJson, packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
-import { deposit, filled } from './filled-stream.js';
-import { RandomInputs } from './scan-model.js';
+import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
+import { addRandomTags, RandomInputs } from './scan-model.js';
 
 const MARKER = 'SECRET';
 const ERASED = 150;
@@ -31,51 +30,41 @@ function eventAt(at: number): NewEvent {
 }
 
 /** Creates a stream whose index has several runs. The first run holds the event that contains the marker. */
-async function withMarker() {
-  const parts = await filled(eventAt, 4096, 600);
+async function withMarker(format: number) {
+  const parts = await filled(eventAt, 4096, 600, format);
   await parts.cluster.advance(IDLE_MS);
   const purge = { through: parts.stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] as const };
   return { purge, ...parts };
 }
 
-/** The names of the files that hold the marker, also in compressed blocks. */
-async function filesWithMarker({ files }: MemoryIndexFiles): Promise<string[]> {
-  const read = (name: string, at: number, bytes: number) =>
-    (files.get(name) ?? assert.fail()).content.subarray(at, at + bytes);
-  const found = new Set([...files].filter(([, { content }]) => content.includes(MARKER)).map(([name]) => name));
-  for (const name of [...files.keys()].filter(isRunName))
-    for await (const { bytes } of (await Run.open({ read }, name)).leaves())
-      if (bytes.includes(MARKER)) found.add(name);
-  return [...found];
-}
+const filesWithMarker = (files: MemoryIndexFiles) => filesWith(MARKER, files);
 
-async function finished<Result>(cluster: TestCluster, call: Promise<Result>): Promise<Result> {
-  let isDone = false;
-  void Promise.allSettled([call]).then(() => {
-    isDone = true;
-  });
-  await cluster.advanceUntil('the call ends', 5000, () => isDone);
-  return await call;
+function testFormats(title: string, run: (format: number, t: TestContext) => Promise<void>): void {
+  for (const format of [2, 3]) test(`${title}, in format ${format}`, (t) => run(format, t));
 }
 
 async function restarted(cluster: TestCluster, files: MemoryIndexFiles, purgedThrough = 0): Promise<Stream> {
+  const format = cluster.stream(1).index['options'].format();
   cluster.crash(1, 'refused');
   files.cutPower();
   cluster.start(1);
+  allowFormat(cluster, format);
   Object.assign(cluster.stream(1).index['options'], { purgedThrough: () => purgedThrough });
   await cluster.elect(1);
   await cluster.stream(1).index.query(0, async () => undefined);
   return cluster.stream(1);
 }
 
-test('a purge rewrites only the affected run, and deletes leftover files', async () => {
-  const { cluster, stream, files, purge } = await withMarker();
+testFormats('a purge rewrites only the affected run, and deletes leftover files', async (format) => {
+  const { cluster, stream, files, purge } = await withMarker(format);
   await stream.index.query(purge.through, async () => undefined);
   const affected = await filesWithMarker(files);
-  const others = [...files.files].filter(([name]) => !affected.includes(name));
-  assert.ok(affected.length === 1 && others.length > 0, [...files.files.keys()].join());
+  const runs = stream.index['tree']?.runs ?? [];
+  const unaffected = runs.filter((run) => !run.files.some(({ name }) => affected.includes(name)));
+  const others = unaffected.flatMap((run) => [run, ...run.files]).map(({ name }) => [name, files.files.get(name)]);
+  assert.ok(unaffected.length === runs.length - 1 && others.length > 0, [...files.files.keys()].join());
   const content = Buffer.from(MARKER);
-  for (const name of ['0-0.events', '0-9-0.run.tmp']) files.files.set(name, { content, synced: content });
+  for (const name of ['0-0.events', '0-9-0.run.tmp', '0-7.part']) files.files.set(name, { content, synced: content });
   await finished(cluster, stream.index.purge(purge));
   files.cutPower();
   assert.deepEqual(await filesWithMarker(files), []);
@@ -85,19 +74,19 @@ test('a purge rewrites only the affected run, and deletes leftover files', async
   assert.deepEqual(files.changes.slice(written), ['sync index']);
 });
 
-test('a purge encodes only the leaves around an erased event', async (t) => {
-  const { cluster, stream } = await filled(eventAt, 256 * 1024, 8000);
+testFormats('a purge encodes only the leaves around an erased event', async (format, t) => {
+  const { cluster, stream } = await filled(eventAt, 256 * 1024, 8000, format);
   await cluster.advance(IDLE_MS);
   const encoded = t.mock.method(BlockBuilder.prototype, 'finish');
-  const copied = t.mock.method(RunWriter.prototype, 'addLeaf');
+  const copied = t.mock.method(FileWriter.prototype, 'addLeaf');
   await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] }));
   const counts = [encoded.mock.callCount(), copied.mock.calls.filter(({ result }) => result).length] as const;
   assert.ok(counts[0] <= 20 && counts[1] >= 50, `encoded and copied: ${counts}`);
 });
 
-test('a purge that crashes at any step finishes when it is repeated', async () => {
+testFormats('a purge that crashes at any step finishes when it is repeated', async (format) => {
   for (let steps = 0, isDone = false; !isDone; steps++) {
-    const { cluster, stream, files, purge } = await withMarker();
+    const { cluster, stream, files, purge } = await withMarker(format);
     files.changesMax = files.changes.length + steps;
     const first = trackPromise(stream.index.purge(purge).then(() => true));
     await cluster.advance(10);
@@ -113,8 +102,8 @@ test('a purge that crashes at any step finishes when it is repeated', async () =
   }
 });
 
-test('a restart keeps purged runs, and deletes pre-purge runs that reappear', async () => {
-  const { cluster, stream, files, purge } = await withMarker();
+testFormats('a restart keeps purged runs, and deletes pre-purge runs that reappear', async (format) => {
+  const { cluster, stream, files, purge } = await withMarker(format);
   const old = new Map(files.files);
   await finished(cluster, stream.index.purge(purge));
   const purged = [...files.files.keys()];
@@ -130,8 +119,8 @@ test('a restart keeps purged runs, and deletes pre-purge runs that reappear', as
   assert.equal(files.files.has(stale), false);
 });
 
-test('a purge on a full disk is rejected, changes nothing, and succeeds later', async () => {
-  const { cluster, stream, files, purge } = await withMarker();
+testFormats('a purge on a full disk is rejected, changes nothing, and succeeds later', async (format) => {
+  const { cluster, stream, files, purge } = await withMarker(format);
   const before = [...files.files.keys()];
   files.isFull = true;
   await assert.rejects(finished(cluster, stream.index.purge(purge)), { code: 'NOT_READY', message: /no space left/ });
@@ -141,8 +130,8 @@ test('a purge on a full disk is rejected, changes nothing, and succeeds later', 
   assert.deepEqual(await filesWithMarker(files), []);
 });
 
-test('a purge removes earlier aggregate snapshots, also from memory', async () => {
-  const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100);
+testFormats('a purge removes earlier aggregate snapshots, also from memory', async (format) => {
+  const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100, format);
   const [key, state] = [Uint8Array.of(1), Buffer.from(MARKER)];
   const lastId = { counter: counter(1), actor: actorId(1) };
   const snapshot = {
@@ -180,7 +169,7 @@ async function contentOf(stream: Stream, isKept: (counter: number) => boolean): 
       for (let key = await cursor.seek('\0'); key !== undefined; key = await cursor.seek(`${key}\0`)) {
         const facts: [number, unknown][] = [];
         await cursor.visit(key, WHOLE_LOG, false, (posting) => facts.push(...factsOf(posting)) >= 0);
-        if (key.charCodeAt(0) !== KEY_KINDS.record && key.charCodeAt(0) !== KEY_KINDS.shapes)
+        if (!mayRepeatRecord(key) && key.charCodeAt(0) !== KEY_KINDS.record && key.charCodeAt(0) !== KEY_KINDS.shapes)
           assert.equal((await cursor.summarize(key, WHOLE_LOG))?.count, facts.length);
         for (const fact of facts) if (isKept(fact[0])) lines.push(JSON.stringify([key, ...fact]));
       }
@@ -190,15 +179,17 @@ async function contentOf(stream: Stream, isKept: (counter: number) => boolean): 
 }
 
 for (let seed = 1; seed <= scaled(2, 60); seed++) {
-  test(`a purge removes exactly the erased events from every key, with seed ${seed}`, async () => {
+  testFormats(`a purge removes exactly the erased events from every key, with seed ${seed}`, async (format) => {
     const draws = new RandomInputs(seededRandom(seed));
     const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 16_384 });
+    allowFormat(cluster, format);
     await cluster.elect(1);
     const stream = cluster.stream(1);
     for (let record = 0; record < 16; record++) {
       for (let batches = draws.pick([1, 3]); batches > 0; batches--)
         trackPromise(stream.proposeFor(actorId(draws.pick([1, 2])), packBody(draws.batch(stream.state.nextCounter))));
       await cluster.propagateCommit();
+      if (record % 6 === 5) await addRandomTags(cluster, 1, draws);
     }
     const counters: CounterRange[] = [];
     for (let first = 1 + draws.below(5); first < stream.state.nextCounter; ) {
@@ -212,3 +203,57 @@ for (let seed = 1; seed <= scaled(2, 60); seed++) {
     assert.deepEqual(await contentOf(stream, () => true), expected);
   });
 }
+
+for (const [kind, dataBytes] of [
+  ['with a copy', 20],
+  ['without a copy', 5000],
+] as const) {
+  test(`purging an event ${kind} costs about the same in an index of ten times the size`, async () => {
+    const costs: number[][] = [];
+    for (const count of [1000, 10_000]) {
+      const event = (at: number): NewEvent =>
+        at + 1 === ERASED
+          ? { ...eventAt(at), tags: ['tenant', MARKER], data: Buffer.alloc(dataBytes) }
+          : { ...deposit(at), tags: ['tenant'] };
+      const { cluster, stream, files } = await filled(event, 8192, count);
+      await cluster.advance(IDLE_MS);
+      await stream.index.query(0, () => undefined);
+      const before = new Set(files.files.values());
+      files.readBytes = 0;
+      await finished(
+        cluster,
+        stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] }),
+      );
+      const written = [...files.files.values()].filter((file) => !before.has(file));
+      costs.push([files.readBytes, written.reduce((sum, { content }) => sum + content.length, 0)]);
+      assert.deepEqual(await filesWithMarker(files), []);
+    }
+    const [small, large] = costs;
+    assert.ok(
+      large.every((bytes, at) => bytes < 3 * small[at]),
+      `read and written: ${costs.join(' and ')}`,
+    );
+  });
+}
+
+test('no file or manifest keeps a purged name that was at the boundary of a file', async () => {
+  const { cluster, stream, files } = await filled((at) => ({ ...deposit(at), namespace: `/a/<${at + 1}>` }), 4096, 600);
+  await stream.index.query(0, () => undefined);
+  const entries = stream.index['tree']?.runs.flatMap((run) => run.files.map(({ entry }) => entry)) ?? [];
+  for (const [round, end] of ['firstKey', 'lastKey'].entries()) {
+    const erased = entries.flatMap((entry) => /^\/a\/<(\d+)>$/.exec(entry[end])?.[1] ?? []).map(Number);
+    assert.ok(erased.length > 2);
+    const counters = erased.sort((left, right) => left - right).map((each) => [each, each] as const);
+    await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1 + round, counters }));
+    for (const each of erased) assert.deepEqual(await filesWith(`<${each}>`, files), []);
+  }
+});
+
+testFormats('a purge removes expired events that a run still holds', async (format) => {
+  const { cluster, stream, files } = await filled(eventAt, 4096, 2000, format);
+  trackPromise(stream.changeSettings({ maxEvents: 1800 }));
+  await cluster.advanceUntil('the log is cut', 60_000, () => stream.group.begin.nextCounter > ERASED);
+  assert.notDeepEqual(await filesWithMarker(files), []);
+  await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[1, 200]] }));
+  assert.deepEqual(await filesWithMarker(files), []);
+});

@@ -6,13 +6,13 @@ import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileGlob } from '../../../src/event/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
-import { Run } from '../../../src/stream/event-index/run.js';
+import { RunFile } from '../../../src/stream/event-index/run-file.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../../support/fakes/test-cluster.js';
-import { ACCOUNTS, aggregate, append, deposit, filled, sizeOf } from './filled-stream.js';
+import { ACCOUNTS, aggregate, append, deposit, filled, namesIn, sizeOf } from './filled-stream.js';
 
 const data = Buffer.alloc(20);
 const FIRST_ACCOUNT = [2, 2002, 4002, 6002, 8002];
@@ -71,7 +71,7 @@ test('rebuilds a missing index in the background, and a corrupt one when a query
   const { storage } = cluster.start(1);
   await cluster.elect(1);
   assert.ok(files.files.size > 0);
-  for (const { content } of files.files.values()) content.fill(1, 512);
+  for (const { name } of cluster.stream(1).index['tree']?.runs[0]?.files ?? []) files.files.get(name)?.content.fill(1);
   for (const scans of [true, false]) {
     storage.readRequests = 0;
     assert.deepEqual((await readWith(cluster.stream(1), { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
@@ -95,9 +95,9 @@ test('rebuilds an index of release 0.2.0, and scans the log until the rebuild su
     files.isFull = false;
     await cluster.advance(LIMITS.indexRetryMs + 2 * LIMITS.indexTickMs);
   }
-  // Only `.run` files may remain: release 0.2.0 would report a new file with one of its own extensions as corrupt.
+  // Release 0.2.0 would report a new file with one of its own extensions as corrupt.
   assert.deepEqual(
-    [...files.files.keys()].filter((name) => !name.endsWith('.run')),
+    [...files.files.keys()].filter((name) => !/\.(manifest|part)$/.test(name)),
     [],
   );
 });
@@ -111,10 +111,10 @@ test('small merges continue while a large one is waiting', async (t) => {
   void stream['options'].budget.index.rewrites.run(() => once(gate, 'open'));
   await append(cluster, deposit, 10_000);
   assert.ok(stream.index['tasks'].has('consolidate'));
-  const waiting = files.files.size;
+  const waiting = namesIn(files, '.manifest').length;
   assert.ok(waiting < 30, `${waiting} runs`);
   gate.emit('open');
-  await cluster.advanceUntil('the large merges have run', 5000, () => files.files.size < waiting / 2);
+  await cluster.advanceUntil('the large merges have run', 5000, () => namesIn(files, '.manifest').length < waiting / 2);
   assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
 });
 
@@ -215,12 +215,12 @@ test('a trace does not read a record again for each parent', async () => {
 });
 
 test('indexing continues while merges fail', async (t) => {
-  t.mock.method(Run.prototype, 'leafChunks', () => {
+  t.mock.method(RunFile.prototype, 'leafChunks', () => {
     throw new IndexFault('unavailable', 'refused');
   });
   const { stream, files } = await filled();
   assert.equal(stream.index.lagEvents, 0);
-  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.run')).length > 7);
+  assert.ok(namesIn(files, '.manifest').length > 7);
 });
 
 test('a latest read that retention overtakes reports the gap', async () => {

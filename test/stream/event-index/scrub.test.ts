@@ -16,10 +16,10 @@ import { until } from '../../support/until.js';
 
 const flipMiddle = (path: string): void => flipBit(path, statSync(path).size >> 1);
 const FAULTS: [string, (path: string) => void][] = [
-  ['.run', (path) => flipBit(path, 100)],
-  ['.run', flipMiddle],
-  ['.run', (path) => truncateSync(path, 1000)],
-  ['.run', (path) => rmSync(path)],
+  ['.manifest', (path) => flipBit(path, 100)],
+  ['.part', flipMiddle],
+  ['.part', (path) => truncateSync(path, 1000)],
+  ['.part', (path) => rmSync(path)],
 ];
 
 test('the scrub rebuilds an unused corrupt index, and offline verification reports one', async (context) => {
@@ -68,7 +68,7 @@ test('the scrub rebuilds an unused corrupt index, and offline verification repor
   await built();
   await stop();
   assert.deepEqual((await verifyNode({ dataDir, actor: 1 })).notes, []);
-  flipMiddle(fileOf('.run'));
+  flipMiddle(fileOf('.part'));
   const { damages, notes } = await verifyNode({ dataDir, actor: 1 });
   assert.deepEqual(damages, []);
   assert.match(notes.join(), /the index in .* is corrupt .* no events are lost/);

@@ -18,6 +18,7 @@ export class MemoryIndexFiles {
   changesMax = Number.POSITIVE_INFINITY;
   isFull = false;
   reads = 0;
+  readBytes = 0;
   openFiles = 0;
   private durable = new Map<string, MemoryFile>();
   private life = 0;
@@ -44,6 +45,7 @@ export class MemoryIndexFiles {
       return {
         read: async (bytes, position = 0) => {
           this.reads++;
+          this.readBytes += bytes;
           return Buffer.from(file.content.subarray(position, position + bytes));
         },
         write: (content, position) =>

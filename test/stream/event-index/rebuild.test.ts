@@ -1,0 +1,253 @@
+/** Corrupt files and runs of format 2 are replaced from the log, while the rest of the index keeps serving. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS, seededRandom } from '../../../src/base/index.js';
+import { ERASED_NAMESPACE } from '../../../src/event/index.js';
+import { IndexFault } from '../../../src/stream/event-index/index.js';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys.js';
+import { WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
+import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
+import { readWith } from '../../service/read-fixture.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
+import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
+import { scaled } from '../../support/scale.js';
+import { aggregate, allowFormat, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
+import { addRandomTags, compareWithScan, RandomInputs } from './scan-model.js';
+
+const TICKS_MS = 3 * LIMITS.indexTickMs;
+const filesOf = (cluster: TestCluster) => cluster.node(1).storage.indexFiles(GROUP);
+const treeOf = (cluster: TestCluster) => cluster.stream(1).index['tree'] ?? assert.fail('the index is closed');
+const entriesOf = (cluster: TestCluster) =>
+  treeOf(cluster).runs.flatMap(({ files }) => files.map(({ entry }) => entry));
+const load = async (cluster: TestCluster, account: number) =>
+  (await readWith(cluster.stream(1), { filter: aggregate(account) })).counters;
+
+async function restart(cluster: TestCluster, format: number): Promise<void> {
+  const files = filesOf(cluster);
+  cluster.crash(1, 'refused');
+  files.cutPower();
+  cluster.start(1);
+  allowFormat(cluster, format);
+  await cluster.elect(1);
+}
+
+/** Overwrites the file with the first event of an account. */
+function corruptAccount(cluster: TestCluster, account: number): string {
+  const { name } = entriesOf(cluster).find(({ lastKey }) => lastKey >= deposit(account).namespace) ?? assert.fail();
+  filesOf(cluster).files.get(name)?.content.fill(1, 512);
+  return name;
+}
+
+async function repair(cluster: TestCluster, file: string): Promise<void> {
+  filesOf(cluster).files.get(file)?.content.fill(1);
+  cluster.stream(1).index['fail'](new IndexFault('corrupt', 'overwritten', { file }));
+  // Skips the pause between repeated repairs.
+  cluster.stream(1).index['rebuild']['recent'].faults = 0;
+  await cluster.advanceUntil('the file is replaced', 5000, () => !filesOf(cluster).files.has(file));
+}
+
+async function erase(cluster: TestCluster, counter: number): Promise<() => Promise<void>> {
+  const { eraser, index, group } = cluster.stream(1);
+  const selector = compileErasureSelector({ ids: [`${counter}.1`] });
+  await finished(cluster, eraser.erase({ selector, account: '', reason: '' }));
+  const purge = { through: group.state.machine.erasureIndex, counters: [[counter, counter]] as const };
+  return () => finished(cluster, index.purge(purge));
+}
+
+async function postingsOf(cluster: TestCluster): Promise<string[]> {
+  const lines: string[] = [];
+  for (const cursor of treeOf(cluster).parts.map((part) => part.cursor()))
+    for (let key = await cursor.seek('\0'); key !== undefined; key = await cursor.seek(`${key}\0`))
+      if (key.charCodeAt(0) !== KEY_KINDS.shapes && key !== ERASED_NAMESPACE)
+        await cursor.visit(key, WHOLE_LOG, false, ({ bytes, start, end, ...posting }) =>
+          Boolean(lines.push(JSON.stringify(posting) + bytes.toString('hex', start, end))),
+        );
+  return lines.sort();
+}
+
+async function withRandomEvents(seed: number, format: number) {
+  const draws = new RandomInputs(seededRandom(seed));
+  const { cluster, stream } = await filled(deposit, 16_384, 0, format);
+  for (let record = 1; record <= 12; record++) {
+    await finished(cluster, stream.submit(packBody(draws.batch(stream.state.nextCounter))));
+    if (record % 5 === 0) await addRandomTags(cluster, 1, draws);
+  }
+  await cluster.advance(TICKS_MS);
+  await stream.index.query(stream.group.commitIndex, () => undefined);
+  return { cluster, draws };
+}
+
+/** Starts a conversion, and lets the disk fill up once some of it is stored. */
+async function halfConverted() {
+  const parts = await filled(deposit, 4096, 1600, 2);
+  const { cluster, files, stream } = parts;
+  await cluster.advance(TICKS_MS);
+  const folder = stream.index['options'].stored.indexFolder;
+  const isStarted = () => (stream.index['tree']?.staged.length ?? 0) > 1 && namesIn(files, '.run').length === 1;
+  Object.assign(folder, { hasSpaceFor: () => !isStarted() });
+  allowFormat(cluster, 3);
+  await cluster.advanceUntil('the oldest run is partly converted', 10_000, isStarted);
+  return { ...parts, freeSpace: () => Object.assign(folder, { hasSpaceFor: () => true }) };
+}
+
+async function converted(cluster: TestCluster): Promise<void> {
+  const isDone = () => ['.run', '.staged', '.tmp'].every((end) => namesIn(filesOf(cluster), end).length === 0);
+  await cluster.advanceUntil('all runs are converted', 10_000, isDone);
+  assert.deepEqual(cluster.node(1).fatal, []);
+}
+
+test('a query that hits a corrupt block waits for that file alone, and other queries do not wait', async (t) => {
+  // Queries scan a short log instead of waiting.
+  const { indexScanRecords } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { indexScanRecords }));
+  Object.assign(LIMITS, { indexScanRecords: 1 });
+  const { cluster, stream, storage, files } = await filled(deposit, 4096, 1600);
+  await cluster.advance(TICKS_MS);
+  const [before, name] = [namesIn(files, '.part'), corruptAccount(cluster, 100)];
+  const gate = { open: () => undefined };
+  void stream['options'].budget.index.rebuilds.run(() => new Promise((open) => Object.assign(gate, { open })));
+  storage.readRequests = 0;
+  const waiting = trackPromise(load(cluster, 100));
+  await cluster.advance(100);
+  assert.deepEqual([waiting.value, await load(cluster, 900), storage.readRequests], [undefined, [901], 0]);
+  gate.open();
+  await cluster.advance(100);
+  assert.deepEqual([waiting.value, before.filter((each) => !files.files.has(each))], [[101], [name]]);
+  assert.equal(namesIn(files, '.part').length, before.length);
+});
+
+test('queries scan the log while a full disk prevents a repair', async () => {
+  const { cluster, files } = await filled(deposit, 4096, 800);
+  await cluster.advance(TICKS_MS);
+  const name = corruptAccount(cluster, 100);
+  files.isFull = true;
+  assert.deepEqual(await finished(cluster, load(cluster, 100)), [101]);
+  files.isFull = false;
+  await cluster.advanceUntil('the file is replaced', 10_000, () => !files.files.has(name));
+});
+
+test('a repair before a purge leaves the erased event in no file', async () => {
+  const { cluster, files } = await filled((at) => ({ ...deposit(at), tags: [`<${at}>`] }), 4096, 400);
+  const purge = await erase(cluster, 101);
+  await repair(cluster, corruptAccount(cluster, 100));
+  await purge();
+  assert.deepEqual(await filesWith('<100>', files), []);
+});
+
+test('a repair after a purge replaces one file, unless the purge changes which events are copied', async () => {
+  for (const [dataBytes, isAlone] of [
+    [20, true],
+    [3000, false],
+  ] as const) {
+    const event = (at: number) => (at === 101 ? { ...deposit(100), data: Buffer.alloc(dataBytes) } : deposit(at));
+    const { cluster, files } = await filled(event, 4096, 800);
+    await (await erase(cluster, 102))();
+    await cluster.advance(TICKS_MS);
+    const before = namesIn(files, '.part');
+    await repair(cluster, corruptAccount(cluster, 100));
+    assert.equal(before.filter((name) => !files.files.has(name)).length === 1, isAlone);
+    assert.deepEqual(await load(cluster, 100), [101]);
+  }
+});
+
+test('the content of a file from before a purge is not accepted in place of its successor', async () => {
+  const { cluster, files } = await filled(deposit, 4096, 800);
+  await cluster.advance(TICKS_MS);
+  const holder = () => entriesOf(cluster).find(({ lastKey }) => lastKey >= deposit(100).namespace)?.name;
+  const stale = files.files.get(holder());
+  await (await erase(cluster, 101))();
+  files.files.set(holder(), stale);
+  assert.deepEqual(await finished(cluster, load(cluster, 100)), []);
+  assert.deepEqual(await filesWith('/accounts/100/', files), []);
+});
+
+for (let seed = 1; seed <= scaled(2, 30); seed++) {
+  test(`repairing any file restores exactly its postings, with seed ${seed}`, async () => {
+    const { cluster, draws } = await withRandomEvents(seed, 3);
+    const [expected, entries] = [await postingsOf(cluster), entriesOf(cluster)];
+    assert.ok(entries.length > treeOf(cluster).runs.length);
+    for (const { name } of entries.filter(() => draws.below(entries.length) < 12)) await repair(cluster, name);
+    assert.equal(cluster.stream(1).index['discards'], 0);
+    assert.deepEqual(await postingsOf(cluster), expected);
+  });
+
+  test(`a converted index equals one that was written in format 3, with seed ${seed}`, async () => {
+    const { cluster, draws } = await withRandomEvents(seed, 2);
+    assert.deepEqual(namesIn(filesOf(cluster), '.run'), [...filesOf(cluster).files.keys()]);
+    allowFormat(cluster, 3);
+    await cluster.advance(TICKS_MS);
+    await converted(cluster);
+    await compareWithScan(cluster, 1, draws);
+    assert.deepEqual(await postingsOf(cluster), await postingsOf((await withRandomEvents(seed, 3)).cluster));
+  });
+}
+
+test('old runs serve during a conversion, which resumes after a restart', async () => {
+  const { cluster, storage, files } = await halfConverted();
+  storage.readRequests = 0;
+  assert.deepEqual([await load(cluster, 1), storage.readRequests], [[2], 0]);
+  const staged = namesIn(files, '.staged');
+  await restart(cluster, 3);
+  await converted(cluster);
+  for (const name of staged) assert.equal(files.changes.filter((each) => each === `rename ${name}.tmp`).length, 1);
+  assert.deepEqual(await load(cluster, 1), [2]);
+});
+
+test('a purge during a conversion also removes the event from the converted pieces', async () => {
+  const { cluster, files, freeSpace } = await halfConverted();
+  const purge = await erase(cluster, 2);
+  freeSpace();
+  await purge();
+  assert.notDeepEqual(namesIn(files, '.staged'), []);
+  assert.deepEqual(await filesWith('/accounts/1/', files), []);
+  await converted(cluster);
+  assert.deepEqual([await filesWith('/accounts/1/', files), await load(cluster, 2)], [[], [3]]);
+});
+
+test('a conversion continues after retention has removed some or all of its pieces', async () => {
+  for (const maxEvents of [1500, 700]) {
+    const { cluster, stream, freeSpace } = await halfConverted();
+    trackPromise(stream.changeSettings({ maxEvents }));
+    await cluster.advanceUntil('the log is cut', 60_000, () => stream.group.begin.nextCounter > 1600 - maxEvents);
+    freeSpace();
+    await converted(cluster);
+    await compareWithScan(cluster, 1, new RandomInputs(seededRandom(1)));
+    assert.deepEqual([await load(cluster, 1), await load(cluster, 1601 - maxEvents)], [[], [1602 - maxEvents]]);
+  }
+});
+
+test('a crash at any step of a conversion or a repair leaves a complete index', async () => {
+  for (const format of [2, 3]) {
+    for (let steps = 0, isDone = false; !isDone; steps++) {
+      const { cluster, files } = await filled(deposit, 4096, 100, format);
+      files.changesMax = files.changes.length + steps;
+      if (format === 3) corruptAccount(cluster, 1);
+      allowFormat(cluster, 3);
+      trackPromise(load(cluster, 1));
+      await cluster.advance(LIMITS.indexTickMs);
+      isDone = files.changes.length < files.changesMax;
+      await restart(cluster, 3);
+      assert.deepEqual(await finished(cluster, load(cluster, 1)), [2]);
+      await converted(cluster);
+      assert.deepEqual([...files.files.keys()].sort(), treeOf(cluster).fileNames.sort());
+      assert.equal(cluster.stream(1).index['discards'], 0);
+    }
+  }
+});
+
+test('an idle index is converted when the version becomes active', async () => {
+  const { cluster, stream } = await filled(deposit, 4096, 400, 2);
+  await cluster.advance(LIMITS.indexIdleMs + TICKS_MS);
+  assert.equal(stream.index.isOpen, false);
+  allowFormat(cluster, 3);
+  await converted(cluster);
+});
+
+test('a node that does not know the cluster version yet keeps format 3', async () => {
+  const { cluster, files } = await filled(deposit, 4096, 400);
+  const before = namesIn(files, '.part');
+  await restart(cluster, 2);
+  assert.deepEqual(namesIn(files, '.part'), before);
+  await append(cluster, deposit, 200);
+  assert.deepEqual([await load(cluster, 1), namesIn(files, '.run')], [[2, 402], []]);
+});
