@@ -7,6 +7,12 @@ export interface ReplicationWindow {
   readonly messages: number;
 }
 
+/**
+ * How many entries the leader may send ahead of those that a voter has stored, or a learner has applied. A small entry
+ * takes several times its size in memory. This many fit in the default cache, so a learner need not read them back.
+ */
+const WINDOW_ENTRIES = 8192;
+
 interface Timing {
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
@@ -75,6 +81,7 @@ export class Progress {
   mayAppend(window: ReplicationWindow): boolean {
     if (!this.linkOpen || this.state === 'snapshot' || this.nextIndex === this.refusedIndex) return false;
     if (this.state === 'probe') return this.probeSentAtMs === undefined;
+    if (this.nextIndex - this.reachedIndex > WINDOW_ENTRIES) return false;
     return this.inFlight.length < window.messages && this.inFlightBytes < window.bytes;
   }
 
