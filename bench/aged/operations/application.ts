@@ -5,7 +5,6 @@ import { median, quantile } from '../../harness/figures.js';
 import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from '../shop.js';
 import type { Deployment } from './deployment.js';
 
-const COMMANDS_PER_SECOND = 20;
 const SLOW_MS = 3000;
 /** How long the projection and the worker may take to catch up after the last command. */
 const CATCH_UP_MS = 60_000;
@@ -29,13 +28,18 @@ export class Application implements AsyncDisposable {
   private readonly worked = new Set<string>();
   private readonly problems: string[] = [];
 
-  static async start(deployment: Deployment): Promise<Application> {
+  static async start(deployment: Deployment, perSecond: number): Promise<Application> {
     await using reader = await deployment.connect();
     const { lastId } = await reader.stream();
-    return new Application(deployment, await deployment.connect(), lastId ?? undefined);
+    return new Application(deployment, await deployment.connect(), lastId ?? undefined, perSecond);
   }
 
-  private constructor(deployment: Deployment, client: FlotillaClient, startAfter: string | undefined) {
+  private constructor(
+    deployment: Deployment,
+    client: FlotillaClient,
+    startAfter: string | undefined,
+    perSecond: number,
+  ) {
     this.deployment = deployment;
     this.client = client;
     this.startAfter = startAfter;
@@ -46,7 +50,7 @@ export class Application implements AsyncDisposable {
     const worker = client.group(MAIL_GROUP.name).run(({ event }) => void this.worked.add(keyOf(event)), { onFailure });
     for (const [name, run] of Object.entries({ projection, worker }))
       run.catch((error: unknown) => this.problems.push(`the ${name} stopped: ${messageOf(error)}`));
-    this.timer = setInterval(() => this.calls.push(this.command()), 1000 / COMMANDS_PER_SECOND);
+    this.timer = setInterval(() => this.calls.push(this.command()), 1000 / perSecond);
   }
 
   /** Sends an additional command. Never rejects. */

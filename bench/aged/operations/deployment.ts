@@ -69,6 +69,11 @@ export class Deployment implements AsyncDisposable {
     return ACTORS.filter((actor) => this.nodes.get(actor)?.isRunning);
   }
 
+  /** The checkout of the nodes that have not been upgraded, if any. */
+  get oldRelease(): string | undefined {
+    return Object.values(this.state.releases).find(Boolean);
+  }
+
   hostOf(actor: number): string {
     return `127.0.0.1:${this.options.port + actor - 1}`;
   }
@@ -89,7 +94,7 @@ export class Deployment implements AsyncDisposable {
 
   /** Applications are upgraded after the nodes, so the client is that of the oldest release. */
   async connect(options: Client.ClientOptions = {}): Promise<Client.FlotillaClient> {
-    const checkout = Object.values(this.state.releases).find(Boolean) ?? this.options.checkout;
+    const checkout = this.oldRelease ?? this.options.checkout;
     return new (await clientModuleOf(checkout)).FlotillaClient({ hosts: this.hosts, ...options });
   }
 

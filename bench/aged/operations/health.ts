@@ -1,13 +1,10 @@
 /** The conditions that an operator waits for. */
-import { open, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir } from 'node:fs/promises';
 import { toArray } from '../../../test/cluster/compat/to-array.js';
 import { ACTORS, type Deployment } from './deployment.js';
 
 /** A node indexes its latest events only when a query needs them. */
 const SMALL_LAG_EVENTS = 5000;
-/** The start of an index file of 0.4.0. */
-const OLD_RUN_HEADER = '{"format":2,';
 
 export async function leaderOf(deployment: Deployment): Promise<number> {
   let leader = 0;
@@ -52,17 +49,22 @@ export async function untilIndexed(deployment: Deployment): Promise<void> {
 export async function untilMerged(deployment: Deployment): Promise<void> {
   let quiet = 0;
   await deployment.until('no node merges index files', async () => {
-    quiet = (await indexFilesOf(deployment)).some((path) => path.endsWith('.tmp')) ? 0 : quiet + 1;
+    quiet = (await hasIndexFile(deployment, '.tmp')) ? 0 : quiet + 1;
     return quiet === 3;
   });
 }
 
 export function untilConverted(deployment: Deployment): Promise<void> {
-  return deployment.until('the indexes are converted', async () => {
-    // A file that has disappeared may have been replaced by another old one.
-    for (const path of await indexFilesOf(deployment)) if (await isOldRun(path).catch(() => true)) return false;
-    return true;
-  });
+  return deployment.until('the indexes are converted', async () => !(await hasIndexFile(deployment, '.run')));
+}
+
+/** A new replica checks its files for the events of all past erasures. */
+export async function untilPurged(deployment: Deployment): Promise<void> {
+  for (const actor of deployment.running)
+    await deployment.until(
+      `node ${actor} has no purge pending`,
+      async () => (await deployment.metric(actor, 'purge_pending_seconds')) === 0,
+    );
 }
 
 /** Waits until the bucket has the events that exist now. */
@@ -76,14 +78,7 @@ export async function untilBackedUp(deployment: Deployment): Promise<void> {
   });
 }
 
-async function indexFilesOf(deployment: Deployment): Promise<string[]> {
-  const paths: string[] = [];
-  for (const folder of deployment.running.map((actor) => deployment.replicaPath(actor, 'index')))
-    for (const name of await readdir(folder).catch(() => [])) paths.push(join(folder, name));
-  return paths;
-}
-
-async function isOldRun(path: string): Promise<boolean> {
-  await using file = await open(path);
-  return (await file.read(Buffer.alloc(OLD_RUN_HEADER.length))).buffer.toString() === OLD_RUN_HEADER;
+async function hasIndexFile(deployment: Deployment, extension: string): Promise<boolean> {
+  const lists = deployment.running.map((actor) => readdir(deployment.replicaPath(actor, 'index')).catch(() => []));
+  return (await Promise.all(lists)).flat().some((name) => name.endsWith(extension));
 }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defaultSegmentBytes, messageOf } from '../../../src/base/index.js';
+import { requireFree } from '../../harness/cluster.js';
 import { print } from '../../harness/figures.js';
 import {
   checkout,
@@ -26,6 +27,7 @@ type Task = keyof typeof TASKS;
 const OPTIONS = {
   commands: count('commands in the store', 200_000),
   tasks: choices('what to do, in this order', Object.keys(TASKS) as Task[]),
+  rate: count('commands per second during a task', 20),
   limit: seconds('the time limit of one task with its preparation, in seconds', 1800),
   seconds: seconds('how long the commands continue after a task', 5),
   directory: path('keeps the cluster and its logs here, or resumes the cluster that is here'),
@@ -38,6 +40,7 @@ const CHECK_LIMIT_MS = 120_000;
 export const benchmark = defineBenchmark("The operator's tasks on an aged cluster under load", OPTIONS, run);
 
 async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
+  await requireFree(settings.port);
   const { directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-')) } = settings;
   if (settings.directory === undefined)
     process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
@@ -50,7 +53,7 @@ async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   deployment.update(state);
   print({ commands: state.commands, directory, isResumed, preparedMs: performance.now() - beginMs });
   for (const task of settings.tasks) {
-    if (task !== 'upgrade' && Object.values(deployment.state.releases).some(Boolean)) {
+    if (task !== 'upgrade' && deployment.oldRelease !== undefined) {
       await deployment.stop(ACTORS, 'SIGTERM');
       deployment.update({ releases: {} });
     }
@@ -90,7 +93,7 @@ async function measure(task: Task, deployment: Deployment, settings: Settings<ty
       marks[name] = Date.now() - begun.getTime();
     },
     async serve() {
-      application ??= await Application.start(deployment);
+      application ??= await Application.start(deployment, settings.rate);
       await application.probe();
       return application;
     },

@@ -14,6 +14,7 @@ import {
   untilConverted,
   untilIndexed,
   untilMerged,
+  untilPurged,
   untilSafeToStop,
   untilVoting,
 } from './health.js';
@@ -112,6 +113,7 @@ export const TASKS = {
     mark('firstCommandMs');
     await untilIndexed(deployment);
     await untilBackedUp(deployment);
+    await untilPurged(deployment);
   },
 
   async grow(trial) {
@@ -175,6 +177,8 @@ async function beginUnderLoad({ deployment, serve, begin }: Trial): Promise<Appl
   await deployment.start(ACTORS);
   await untilVoting(deployment);
   await untilIndexed(deployment);
+  if (deployment.oldRelease === undefined) await untilConverted(deployment);
+  await untilPurged(deployment);
   await untilMerged(deployment);
   const application = await serve();
   begin();
@@ -201,6 +205,8 @@ async function addNodes({ deployment, mark, serve }: Trial, actors: readonly num
   await probe();
   await untilIndexed(deployment);
   await untilSafeToStop(deployment, member);
+  mark('safeToStopMs');
+  await untilPurged(deployment);
 }
 
 async function extentOf(deployment: Deployment): Promise<object> {
