@@ -481,7 +481,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.received = [];
     for (const entry of output.ownEntries) this.replicator.sealOwn(entry);
     for (const { to, message } of output.messages) {
-      if (message.type === 'append-result' && message.accepted && core.configuration.learners.includes(this.self))
+      // A new learner's own log does not list it until it has received all earlier records.
+      if (message.type === 'append-result' && message.accepted && !core.mayCampaign)
         this.learnerResults.push({ to, message });
       else transport.send(to, this.id, message, []);
     }

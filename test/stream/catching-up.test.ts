@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
+import { actorId, LIMITS } from '../../src/base/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
@@ -45,6 +45,27 @@ for (const reports of [true, false]) {
     assert.deepEqual(learner.state.machine.encode(), leader.state.machine.encode());
   });
 }
+
+test('a learner reports unapplied entries before it has received the record that adds it', async (context) => {
+  const { appendMessageBytes } = LIMITS;
+  Object.assign(LIMITS, { appendMessageBytes: 4096 });
+  context.after(() => void Object.assign(LIMITS, { appendMessageBytes }));
+  const cluster = new TestCluster({ founders: [1], spares: [2] });
+  cluster.start(2);
+  await cluster.elect(1);
+  await append(cluster, 100);
+  slowDown(cluster, 2);
+  const [leader, learner] = [cluster.stream(1).group, cluster.stream(2).group];
+  const onMessage = learner.onMessage.bind(learner);
+  learner.onMessage = (from, message, records) => {
+    if (learner.tail.index === 0) onMessage(from, message, records);
+  };
+  const { mock } = context.mock.method(leader, 'onMessage');
+  const change = leader.members.change([{ actor: actorId(2), to: 'learner' }], [memberOf(actorId(2))]);
+  await Promise.all([change, cluster.advance(500)]);
+  assert.deepEqual(learner.membership.learners, []);
+  assert.ok(mock.calls.some(({ arguments: [, message] }) => 'unapplied' in message));
+});
 
 test('a new leader that is still applying its log does not enforce an outdated retention limit', async () => {
   const cluster = new TestCluster();
