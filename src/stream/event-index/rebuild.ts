@@ -155,8 +155,8 @@ export class Rebuilder {
     this.repair = repair;
     try {
       await this.tree.replaceFile(run, file, async () => {
-        const table = (await this.awaitsPurge(run)) ? undefined : await this.queue.run(() => repair.collect());
-        if (table !== undefined && !(await this.awaitsPurge(run))) return table;
+        const table = (await this.differsInErasures(run)) ? undefined : await this.queue.run(() => repair.collect());
+        if (table !== undefined && !(await this.differsInErasures(run))) return table;
         this.inseparable.add(file);
         return undefined;
       });
@@ -165,10 +165,14 @@ export class Rebuilder {
     }
   }
 
-  /** A rebuilt file would lack the erased events, and the purge could then not find them in the other files. */
-  private async awaitsPurge(run: Run): Promise<boolean> {
+  /**
+   * Whether the run and reads of the log disagree about erased events. If a rebuilt file lacked them, the purge could not
+   * find them in the other files. After a restart, the run can instead be ahead of the applied erasures.
+   */
+  private async differsInErasures(run: Run): Promise<boolean> {
     const { log } = this.options;
     const erased = await log.redaction();
+    if (this.options.logPurgedThrough() < run.purgedThrough) return true;
     if (erased === undefined || erased.through <= run.purgedThrough) return false;
     const first = Math.max(log.begin.nextCounter, run.hasLinks ? 1 : run.firstCounter);
     return erased.counters.firstFrom(first) < run.tail.nextCounter;
