@@ -11,7 +11,8 @@ import {
   replacedText,
 } from '../data/loss-report.js';
 import { actorIdOf, dataDirOf, Settings } from '../io/options.js';
-import { printResult, warn, withProgress } from '../io/output.js';
+import { indexingText, printResult, warn, withLoggedProgress } from '../io/output.js';
+import { limitHeapOfTool } from '../server/heap.js';
 
 /** `flotilla cluster recover`: recovers from a permanent loss of quorum. Runs offline on a data directory. */
 export function recoverCommand(): Command {
@@ -42,7 +43,10 @@ Examples:
     const isConfirmed = settings.flag('yes-lose-events');
     const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.js');
     const read = isConfirmed ? recoverSurvivor : inspectSurvivor;
-    const survivor = await withProgress('reading the log', () => read(options));
+    limitHeapOfTool();
+    const survivor = await withLoggedProgress('reading the log', (setProgress) =>
+      read({ ...options, onIndexed: (share) => setProgress(indexingText(share)) }),
+    );
     warnOfUnusedErasures(survivor.unusedErasures);
     for (const warning of survivor.warnings ?? []) warn(warning);
     await printResult(

@@ -1,7 +1,8 @@
 import { Command } from 'commander';
 import type { Repair } from '../../src/offline/index.js';
 import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
-import { printResult, withProgress } from '../io/output.js';
+import { indexingText, printResult, withLoggedProgress } from '../io/output.js';
+import { limitHeapOfTool } from '../server/heap.js';
 import {
   addFromOption,
   CONFIRMATION,
@@ -36,7 +37,10 @@ export function repairCommand(): Command {
       return settings.fail('the directory contains several nodes; select one with -A');
     const options = { ...node, from: fromOf(settings), dryRun: !settings.flag('yes-lose-events') };
     const { repairNode } = await import('../../src/offline/index.js');
-    const repair = await withProgress('reading the logs', () => repairNode(options));
+    limitHeapOfTool();
+    const repair = await withLoggedProgress('reading the logs', (setProgress) =>
+      repairNode({ ...options, onIndexed: (share) => setProgress(indexingText(share)) }),
+    );
     if (settings.flag('json'))
       return await printResult({ repaired: !options.dryRun && repair.found !== 'intact', ...repair });
     if (repair.found === 'intact') return await printResult(`${repair.directory} needs no repair.\n`);

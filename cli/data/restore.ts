@@ -6,7 +6,8 @@ import { isObjectUrl } from '../../src/objects/index.js';
 import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
-import { EXIT, printResult, sizeText, warn, withProgress } from '../io/output.js';
+import { EXIT, printResult, sizeText, warn, withLoggedProgress } from '../io/output.js';
+import { limitHeapOfTool } from '../server/heap.js';
 import { accountsText, nonEmpty } from './backup.js';
 import { HISTORY_OPTION, KEY_OPTION, verifyBucket } from './backups.js';
 import { erasuresIn } from './erasure-file.js';
@@ -124,7 +125,8 @@ function reading<Result>(
   doing: string,
   run: (onProgress: NonNullable<RestoreSelection['onProgress']>) => Promise<Result>,
 ): Promise<Result> {
-  return withProgress(doing, (setProgress) =>
+  limitHeapOfTool();
+  return withLoggedProgress(doing, (setProgress) =>
     run((_, { stream, bytes, of }) => setProgress(`${doing} ${stream}: ${sizeText(bytes)} of ${sizeText(of)}`)),
   );
 }

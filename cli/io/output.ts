@@ -204,6 +204,29 @@ export async function withProgress<Result>(
   }
 }
 
+const LOG_PERIOD_MS = 30_000;
+
+/** Like {@link withProgress}, for work that can take hours. Without a terminal, it logs a line now and then. */
+export async function withLoggedProgress<Result>(
+  doing: string,
+  work: (setProgress: (doing: string) => void) => Promise<Result>,
+): Promise<Result> {
+  if (process.stderr.isTTY === true) return await withProgress(doing, work);
+  let latest = doing;
+  const timer = setInterval(() => process.stderr.write(`${oneLine(latest)}\n`), LOG_PERIOD_MS);
+  try {
+    return await work((now) => {
+      latest = now;
+    });
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+export function indexingText(share: number): string {
+  return `building the indexes: ${Math.floor(100 * share)}%`;
+}
+
 /** Prints the client's process warnings like the CLI's own, and leaves all others to Node.js. */
 export function printClientWarnings(): void {
   const listeners = process.listeners('warning');

@@ -73,6 +73,17 @@ export function scavengeWithoutThreads(): void {
   setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping');
 }
 
+let isToolLimited = false;
+
+/** Gives a tool that processes a whole log the memory limits of a node, so that it fits the same container. */
+export function limitHeapOfTool(): void {
+  if (isToolLimited) return;
+  isToolLimited = true;
+  keepYoungGenerationSmall();
+  scavengeWithoutThreads();
+  keepHeapBounded();
+}
+
 function youngBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
 }

@@ -22,6 +22,16 @@ export function corruptionError(name: string, what: string, cause?: unknown): Fl
 /** Verifies and parses a chunk. Throws DATA_LOSS with `name` unless it holds exactly the span's records. */
 export function* openingChunk(name: string, content: Uint8Array, span: Span): Work<LogRecord[]> {
   const records: LogRecord[] = [];
+  for (const piece of piecesOfChunk(name, content, span)) {
+    records.push(...piece);
+    if (piece.length === RECORDS_PER_YIELD) yield;
+  }
+  return records;
+}
+
+/** Like {@link openingChunk}, a few records at a time. Parsed small records take several times their size in memory. */
+export function* piecesOfChunk(name: string, content: Uint8Array, span: Span): Generator<LogRecord[], void, undefined> {
+  const records: LogRecord[] = [];
   const view = viewOf(content);
   let tail = span.before;
   for (let offset = 0; offset < content.byteLength; ) {
@@ -32,11 +42,11 @@ export function* openingChunk(name: string, content: Uint8Array, span: Span): Wo
       throw corruptionError(name, `record ${record.index} does not continue record ${tail.index}`);
     tail = tailAfter(record);
     offset = end;
-    if (records.push(record) % RECORDS_PER_YIELD === 0) yield;
+    if (records.push(record) === RECORDS_PER_YIELD) yield records.splice(0);
   }
   if (tail.index !== span.tail.index || tail.checksum !== span.tail.checksum)
     throw corruptionError(name, `it ends with record ${tail.index}, but the manifest specifies ${span.tail.index}`);
-  return records;
+  if (records.length > 0) yield records;
 }
 
 function open(name: string, bytes: Uint8Array): LogRecord {

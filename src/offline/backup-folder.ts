@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path';
-import { type BackupGap, corruptionError, gapOf, openingChunk } from '../backup/index.js';
+import { type BackupGap, corruptionError, gapOf, openingChunk, piecesOfChunk } from '../backup/index.js';
 import { FIRST_VERSION, FlotillaError, finish, VERSION_4 } from '../base/index.js';
 import type { Ancestry, CounterRange, LinkExtent } from '../machine/stream/index.js';
 import { isObjectUrl } from '../objects/index.js';
@@ -165,12 +165,12 @@ export class BackupFolder {
     return finish(openingChunk(join(this.path, file.name), content, { before, tail: file.tail }));
   }
 
-  /** Yields all records in order, one verified file at a time. */
+  /** Yields all records in order. Each file's digest is verified before its first record. */
   async *records(): AsyncGenerator<LogRecord[], void, undefined> {
     const { begin, files } = this.requireManifest();
     let before = begin;
     for (const file of files) {
-      yield await this.readRecords(file, before);
+      yield* piecesOfChunk(join(this.path, file.name), await this.readWhole(file), { before, tail: file.tail });
       before = file.tail;
     }
   }

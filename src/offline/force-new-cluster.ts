@@ -110,7 +110,7 @@ export async function recoverSurvivor(
           'erasures: the interrupted recovery began without this list; finish it without the option, and then run ' +
             '"flotilla erasures apply" against the running node',
         );
-      await completePlan(found, begun);
+      await completePlan(found, begun, options.onIndexed);
       return await verifyRecovered(options);
     }
     const search = { from: options.from, includesSiblings: true };
@@ -131,12 +131,7 @@ export async function recoverSurvivor(
       if (history !== undefined) await writeRestoreNotes(node, { ...(await readRestoreNotes(node)), history });
       const incarnations = new Map([[CLUSTER_GROUP, incarnationOf(newClusterId, CLUSTER_GROUP_NAME)]]);
       for (const { entry } of inventory.streams) incarnations.set(entry.group, incarnationOf(newClusterId, entry.name));
-      const replacedDirectory = await rebuild(
-        node,
-        inventory,
-        { clusterId: newClusterId, incarnations },
-        options.erasures,
-      );
+      const replacedDirectory = await rebuild(node, inventory, { clusterId: newClusterId, incarnations }, options);
       return { ...withLosses(await verifyRecovered(options), inventory), replacedDirectory, ...checked };
     });
   });

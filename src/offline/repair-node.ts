@@ -51,7 +51,7 @@ export function repairNode(options: RepairOptions): Promise<Repair> {
   return withLockedMember(options, (node) => repair(node, options));
 }
 
-async function repair(node: StoppedFolder, { from, dryRun = false }: RepairOptions): Promise<Repair> {
+async function repair(node: StoppedFolder, { from, dryRun = false, onIndexed }: RepairOptions): Promise<Repair> {
   const { path: directory, disk, identity } = node;
   if (needsMigration(identity))
     throw unchangedError(
@@ -59,7 +59,7 @@ async function repair(node: StoppedFolder, { from, dryRun = false }: RepairOptio
     );
   const begun = await readPlan(disk, directory);
   if (begun !== undefined) {
-    if (!dryRun) await completePlan(node, begun);
+    if (!dryRun) await completePlan(node, begun, onIndexed);
     return { directory, found: 'interrupted', streams: [], lostStreams: [], isCatalogueComplete: true };
   }
   return await withSources(directory, { from, includesSiblings: false }, async (sources) => {
@@ -77,7 +77,9 @@ async function repair(node: StoppedFolder, { from, dryRun = false }: RepairOptio
     };
     if (dryRun || isIntact) return report;
     // No record kind changes a stream's incarnation, so the catalogue is always rebuilt.
-    const replacedDirectory = await rebuild(node, { ...inventory, isCatalogueInPlace: false }, renewed(inventory));
+    const replacedDirectory = await rebuild(node, { ...inventory, isCatalogueInPlace: false }, renewed(inventory), {
+      onIndexed,
+    });
     return { ...report, replacedDirectory };
   });
 }

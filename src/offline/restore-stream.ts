@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { decodeErasure, type Lineage, lastUnsearched } from '../machine/stream/index.js';
+import { invalidArgument, LIMITS, present } from '../base/index.js';
+import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../machine/stream/index.js';
 import { FEATURES } from '../operations/index.js';
 import { isDataLoss } from '../storage/disk/index.js';
 import type { Checkpoint, LogRecord } from '../wire/index.js';
@@ -41,6 +41,8 @@ export class StreamRestore {
   private readonly reader: SourceReader;
   private readonly run: RestoreRun;
   private readonly earlierBytes: number;
+  /** The state before the chunk that {@link records} has yielded last. */
+  private state: StreamMachine | undefined;
 
   private constructor(reader: SourceReader, descent: Descent, run: RestoreRun) {
     this.reader = reader;
@@ -88,11 +90,12 @@ export class StreamRestore {
     const kept = selection.retention === false ? withoutRetention(cut.records(), begin) : cut.records();
     const [copy, census] = [descent.begin(), new RestoreCensus(checkpoint)];
     const { machine } = census;
+    this.state = machine;
     progress.bytes = this.earlierBytes;
     for await (const chunk of sizedForWrites(kept, selection.segmentBytes)) {
       const records = chunk.map((record) => copy.take(record));
-      for (const record of records) census.add(record);
       yield records;
+      for (const record of records) census.add(record);
       progress.bytes += chunk.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
       selection.onProgress?.(machine.lastCounter, { stream: backup.stream, ...progress });
     }
@@ -114,13 +117,15 @@ export class StreamRestore {
     return { incarnation, ancestors, contents, hasEvents, hasLaterBatch: cut.hasLaterBatch };
   }
 
-  /** Passes each chunk to `write`. */
-  async copy(write?: (records: readonly LogRecord[]) => Promise<unknown>): Promise<StreamOutcome> {
+  /** Passes each chunk to `write`, with the state before it. */
+  async copy(
+    write?: (records: readonly LogRecord[], state: StreamMachine) => Promise<unknown>,
+  ): Promise<StreamOutcome> {
     const chunks = this.records();
     for (;;) {
       const next = await chunks.next();
       if (next.done === true) return next.value;
-      await write?.(next.value);
+      await write?.(next.value, present(this.state, 'the restore has not started'));
     }
   }
 
@@ -212,6 +217,9 @@ class SourceReader {
   }
 }
 
+/** Limits the memory of a write of small records. */
+const RECORDS_PER_WRITE = 4096;
+
 /** Joins small uploads, because each write is synced. A segment can end only between two writes. */
 async function* sizedForWrites(chunks: RecordChunks, segmentBytes = Number.POSITIVE_INFINITY): RecordChunks {
   let waiting: LogRecord[] = [];
@@ -220,7 +228,7 @@ async function* sizedForWrites(chunks: RecordChunks, segmentBytes = Number.POSIT
     for (const record of chunk) {
       waiting.push(record);
       bytes += record.bytes.byteLength;
-      if (bytes < Math.min(LIMITS.writeGroupBytes, segmentBytes)) continue;
+      if (bytes < Math.min(LIMITS.writeGroupBytes, segmentBytes) && waiting.length < RECORDS_PER_WRITE) continue;
       yield waiting;
       [waiting, bytes] = [[], 0];
     }

@@ -22,6 +22,7 @@ import {
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
 import { nodeDisk, pathExists } from '../storage/level/index.js';
+import { IndexWriter } from '../stream/event-index/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../wire/index.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
@@ -231,5 +232,23 @@ async function writeStream(
   const snapshot = before.index > 0 ? { snapshot: checkpoint } : {};
   const hardState = { term: term(Math.max(1, restore.lastTerm)), vote: undefined };
   await storage.persist([{ group, records: [], hardState, ...snapshot }]);
-  return await restore.copy((records) => storage.persist([{ group, records }]));
+  const log = storage.group(group);
+  const indexWriter = new IndexWriter(log, before, 3);
+  try {
+    const outcome = await restore.copy(async (records, state) => {
+      const stored = storage.persist([{ group, records }]);
+      const indexed = indexWriter.add(records, stored);
+      await Promise.allSettled([stored, indexed]);
+      await Promise.all([stored, indexed]);
+      log.recordCommitIndex(tailAfterAll(before, records).index);
+      // A segment starts only between two writes.
+      const index = state.appliedIndex;
+      if (log.checkpointDue(index) === index)
+        await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
+    });
+    await indexWriter.finish();
+    return outcome;
+  } finally {
+    await indexWriter.close();
+  }
 }

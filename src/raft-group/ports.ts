@@ -192,9 +192,14 @@ export interface ReplicaQuarantine {
   release(group: GroupId): Promise<void>;
 }
 
+export interface RestoredGroup extends NewGroup {
+  /** @internal If set, the records are also indexed, and must only be appended. */
+  readonly indexFormat?: 2 | 3;
+}
+
 /** Storage that can restore a Raft group from elsewhere, alongside its existing ones. */
 export interface GroupRestoring {
-  restoreGroup(created: NewGroup): Promise<UnfinishedGroup>;
+  restoreGroup(created: RestoredGroup): Promise<UnfinishedGroup>;
 }
 
 /** A Raft group being restored. It exists only after `finish`, and an earlier crash leaves no trace of it. */

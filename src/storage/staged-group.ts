@@ -1,6 +1,9 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, logIndex } from '../base/index.js';
-import type { GroupDirectory, NewGroup, Storage, UnfinishedGroup } from '../raft-group/index.js';
+import type { GroupDirectory, RestoredGroup, UnfinishedGroup } from '../raft-group/index.js';
+import { IndexWriter } from '../stream/event-index/index.js';
+import type { StreamStorage } from '../stream/index.js';
+import { EMPTY_LOG_TAIL } from '../wire/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
 import { unfinishedPathOf } from './log/index.js';
 
@@ -9,20 +12,25 @@ export interface StagingOptions {
   readonly isDiskOk: () => boolean;
   /** The replica's final directory. */
   readonly path: string;
-  readonly open: (groupsPath: string) => Promise<Storage & GroupDirectory>;
+  readonly open: (groupsPath: string) => Promise<StreamStorage & GroupDirectory>;
   /** Runs `move`, and then adds the replica to the node's storage. */
   readonly publish: (move: () => Promise<void>) => Promise<void>;
 }
 
 /** Builds a restored replica in a separate storage, so that a failed write there does not stop the node. */
-export async function stageGroup(created: NewGroup, options: StagingOptions): Promise<UnfinishedGroup> {
+export async function stageGroup(
+  { indexFormat, ...created }: RestoredGroup,
+  options: StagingOptions,
+): Promise<UnfinishedGroup> {
   const { disk, isDiskOk, path, open, publish } = options;
   const { group } = created;
   const groupsPath = unfinishedPathOf(path);
   await disk.remove(groupsPath);
   await disk.makeDirectory(groupsPath);
   const own = await open(groupsPath);
+  let indexWriter: IndexWriter | undefined;
   const abandon = async (): Promise<void> => {
+    await indexWriter?.close();
     await own.close();
     await removeDirectories(disk, groupsPath);
   };
@@ -33,9 +41,14 @@ export async function stageGroup(created: NewGroup, options: StagingOptions): Pr
       if (!isDiskOk()) throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
       await own.persist([{ group, ...write }]);
       lastIndex = write.records.at(-1)?.index ?? write.truncateAfter ?? write.snapshot?.before.index ?? lastIndex;
+      indexWriter ??=
+        indexFormat && new IndexWriter(own.group(group), write.snapshot?.before ?? EMPTY_LOG_TAIL, indexFormat);
+      await indexWriter?.add(write.records);
     },
     finish: () =>
       publish(async () => {
+        await indexWriter?.finish();
+        await indexWriter?.close();
         own.group(group).recordCommitIndex(lastIndex);
         await own.close();
         await disk.rename(join(groupsPath, String(group)), path);

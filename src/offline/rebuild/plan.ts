@@ -22,6 +22,7 @@ import { sha256Hex } from '../../wire/index.js';
 import type { StoppedNodeAddress } from '../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../new-cluster-membership.js';
 import { forkLogs } from './fork-logs.js';
+import { indexLogs, type OnIndexed } from './index-logs.js';
 import { type Inventory, lineageOf } from './inventory.js';
 import { installStaged, stage } from './staging.js';
 
@@ -35,6 +36,7 @@ import { installStaged, stage } from './staging.js';
  * 5. Append the listed erasures and an ancestry record to each stream with a new incarnation.
  * 6. Append a configuration with only this node to each log, which commits all earlier records.
  * 7. Write the cluster id into the identity, and remove the plan.
+ * 8. Write the missing checkpoints and indexes. If this is interrupted, the node does the rest when it starts.
  *
  * Steps 3 to 7 are idempotent, so an interrupted run restarts at step 3.
  */
@@ -42,6 +44,8 @@ import { installStaged, stage } from './staging.js';
 export interface NodeOnDisk extends StoppedNodeAddress {
   /** Default: the real file system. */
   readonly disk?: Disk;
+  /** @internal */
+  readonly onIndexed?: OnIndexed;
 }
 
 /** Runs all steps. Returns the directory with the replaced files, if there are any. */
@@ -49,7 +53,10 @@ export async function rebuild(
   node: StoppedFolder,
   inventory: Inventory,
   cluster: NewCluster,
-  erasures: readonly ExportedErasure[] = [],
+  {
+    erasures = [],
+    onIndexed,
+  }: { erasures?: readonly ExportedErasure[] | undefined; onIndexed?: OnIndexed | undefined },
 ): Promise<string | undefined> {
   const replacedDirectory = await stage(node, inventory, cluster);
   const parents = new Map(inventory.streams.map((stream) => [stream.entry.group, lineageOf(stream)]));
@@ -65,7 +72,7 @@ export async function rebuild(
     erasuresSha256: digestOfErasures(erasures),
   };
   await writePlan(node.disk, node.path, plan);
-  await completePlan(node, plan);
+  await completePlan(node, plan, onIndexed);
   return replacedDirectory;
 }
 
@@ -73,7 +80,11 @@ export function digestOfErasures(erasures: readonly ExportedErasure[]): string {
   return sha256Hex(Buffer.from(JSON.stringify(erasures)));
 }
 
-export async function completePlan(node: StoppedFolder, { clusterId, groups }: NewClusterPlan): Promise<void> {
+export async function completePlan(
+  node: StoppedFolder,
+  { clusterId, groups }: NewClusterPlan,
+  onIndexed?: OnIndexed,
+): Promise<void> {
   await installStaged(node);
   for (const { group, incarnation } of groups) await renewIncarnation(node, group, incarnation);
   const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
@@ -86,6 +97,7 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   const entries = groupEntriesAmong(await node.disk.list(groupsPathOf(node.path)));
   await writeIdentity(node.path, withExpectedFiles(identity, entries), node.disk);
   await removePlan(node.disk, node.path);
+  await indexLogs({ ...node, identity: { ...untracked, clusterId, format: NEWEST_GUARD_FORMAT } }, onIndexed);
 }
 
 /**

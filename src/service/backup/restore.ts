@@ -1,6 +1,6 @@
 import { type Caller, FIRST_VERSION, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorizeCall } from '../auth/authorize.js';
@@ -84,7 +84,8 @@ export class RestoreUseCases {
   private async begin(caller: Caller, { stream, replicas, checkpointBytes }: proto.RestoreStart): Promise<Restoring> {
     const { catalogue, storage, view } = this.options;
     const entry = await catalogue.beginRestore(caller, { stream, replicas });
-    const log = new RestoredLog({ storage, entry, self: view().self, checkpointBytes });
+    const indexFormat = view().cluster?.has(FEATURES.splitIndexRuns) === true ? 3 : 2;
+    const log = new RestoredLog({ storage, indexFormat, entry, self: view().self, checkpointBytes });
     return { stream, entry, log };
   }
 

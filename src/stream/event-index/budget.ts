@@ -14,6 +14,14 @@ export interface BudgetUser {
   tick(): void;
 }
 
+/** Whether the active memory table must be flushed. The limit on log bytes caps the reindexing work after a restart. */
+export function isTableFull(
+  { active }: { readonly active: { readonly memoryBytes: number; readonly logBytes: number } },
+  { segmentBytes }: { readonly segmentBytes: number },
+): boolean {
+  return Math.max(active.memoryBytes, active.logBytes) >= Math.min(LIMITS.indexTableBytes, 2 * segmentBytes);
+}
+
 /** The memory and CPU time that the indexes of all streams on a node share. */
 export class IndexBudget {
   /** Separate from the readers' time slices, so that scans cannot starve a rebuild. */

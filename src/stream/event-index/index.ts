@@ -14,6 +14,7 @@ export {
 export { findIndexFault } from './index-check.js';
 export type { IndexView } from './index-view.js';
 export { FORWARDABLE, IndexNotReady } from './index-waits.js';
+export { IndexWriter, type UnservedLog } from './index-writer.js';
 export { loadRows } from './load.js';
 export { mergeRuns } from './merge.js';
 export { FORMS, type IndexFormat, type Span } from './posting.js';

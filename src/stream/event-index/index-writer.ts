@@ -1,0 +1,144 @@
+import { runSliced } from '../../async/index.js';
+import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { type GroupLog, systemClock } from '../../raft-group/index.js';
+import { isSamePosition, type LogRecord, type LogTail } from '../../wire/index.js';
+import { IndexBudget, isTableFull } from './budget.js';
+import { IndexFault, type IndexFolder } from './folder.js';
+import { IndexTree } from './index-tree.js';
+import { type LinkedEvents, readLinked } from './link-keys.js';
+import { plainBytesOf } from './merge-policy.js';
+import type { IndexFormat } from './posting.js';
+import type { Run } from './run.js';
+
+export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 'recovered'> {
+  readonly indexFolder: IndexFolder;
+  readonly purge?: { readonly through: number } | undefined;
+}
+
+/**
+ * Indexes a log that no node serves yet, as part of a restore or a repair. If the index cannot be written, it stops
+ * without an error, because the log matters more. The node then builds the rest.
+ */
+export class IndexWriter {
+  private readonly log: UnservedLog;
+  private readonly begin: LogTail;
+  private readonly format: IndexFormat;
+  private readonly budget = new IndexBudget(systemClock);
+  private readonly closing = new AbortController();
+  private tree: IndexTree | undefined;
+  private merging: Promise<void> | undefined;
+  private failure: unknown;
+
+  constructor(log: UnservedLog, begin: LogTail, format: IndexFormat) {
+    this.log = log;
+    this.begin = begin;
+    this.format = format;
+  }
+
+  /** Adds the next records. `stored` resolves once the log has them, because a link record reads its events there. */
+  add(records: readonly LogRecord[], stored?: Promise<unknown>): Promise<void> {
+    return this.attempt(async (tree) => {
+      for (let at = 0; at < records.length; ) {
+        const first = records[at];
+        let linked: LinkedEvents[] | undefined;
+        if (first?.kind === 'tag-links') {
+          await stored;
+          linked = await this.linkedBy(first);
+        }
+        at = await runSliced(this.budget.slices, this.adding(tree, records, at, linked));
+        if (isTableFull(tree, this.log.indexFolder)) await this.flush(tree);
+      }
+    });
+  }
+
+  /** Adds the stored records that the index lacks, and reports each step. */
+  addStored(last: LogIndex, onProgress?: (index: number) => void): Promise<void> {
+    return this.attempt(async (tree) => {
+      while (tree.tail.index < last && this.failure === undefined) {
+        await this.add(await this.log.read(logIndex(tree.tail.index + 1), last, LIMITS.readChunkBytes));
+        onProgress?.(tree.tail.index);
+      }
+    });
+  }
+
+  /** Stores the last records, unless they are so few that a node indexes them at once. Call {@link close} next. */
+  finish(): Promise<void> {
+    return this.attempt(async (tree) => {
+      if (tree.active.logBytes >= LIMITS.indexSmallBytes) await this.flush(tree);
+    });
+  }
+
+  /** Abandons a running merge, which the node can repeat while it serves. */
+  async close(): Promise<void> {
+    this.closing.abort();
+    await this.merging;
+    this.tree?.close();
+  }
+
+  private async attempt(step: (tree: IndexTree) => Promise<void>): Promise<void> {
+    try {
+      if (this.failure !== undefined) throw this.failure;
+      this.tree ??= await this.load();
+      await step(this.tree);
+    } catch (error) {
+      this.failure = error;
+      if (!(error instanceof IndexFault)) throw error;
+    }
+  }
+
+  private load(): Promise<IndexTree> {
+    const { log, budget, begin, format } = this;
+    const { incarnation, tail: last } = log.recovered;
+    const purgedThrough = log.purge?.through ?? 0;
+    const contains = async (tail: LogTail): Promise<boolean> =>
+      tail.index <= last.index && isSamePosition(tail, (await log.read(tail.index, tail.index, 1))[0]);
+    return IndexTree.load(
+      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough, format: () => format },
+      { begin, contains, purgedThrough },
+    );
+  }
+
+  private linkedBy(link: LogRecord): Promise<LinkedEvents[]> {
+    const { log, begin, budget } = this;
+    const [read, indexOfCounter] = [log.read.bind(log), log.indexOfCounter.bind(log)];
+    return readLinked({ begin, commitIndex: link.index, read, indexOfCounter }, link, budget.slices);
+  }
+
+  /** Stops at a full table and before the next link record. Returns the position of the first record that is left. */
+  private *adding(tree: IndexTree, records: readonly LogRecord[], from: number, linked?: LinkedEvents[]): Work<number> {
+    for (let at = from; ; at++) {
+      const record = records[at];
+      if (
+        record === undefined ||
+        (at > from && (record.kind === 'tag-links' || isTableFull(tree, this.log.indexFolder)))
+      )
+        return at;
+      yield* tree.active.adding(record, at === from ? linked : undefined);
+    }
+  }
+
+  private async flush(tree: IndexTree): Promise<void> {
+    tree.freeze();
+    await tree.flush(false);
+    this.merging ??= this.merge(tree).finally(() => {
+      this.merging = undefined;
+    });
+    // A node with too many runs would delay its first writes.
+    if (tree.runs.length >= LIMITS.indexRuns * (2 / 3)) await this.merging;
+  }
+
+  /** Never rejects. */
+  private async merge(tree: IndexTree): Promise<void> {
+    const removedThrough = this.begin.index;
+    const isAllowed = (inputs: readonly Run[]): boolean => this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
+    try {
+      for (;;) {
+        const inputs = tree.planMerge({ removedThrough, isQuiet: false, isAllowed });
+        if (inputs.length === 0) return;
+        await tree.merge(inputs, { removedThrough, queue: this.budget.merges, signal: this.closing.signal });
+      }
+    } catch (error) {
+      if (!(error instanceof IndexFault)) this.failure = error;
+    }
+  }
+}
