@@ -11,6 +11,8 @@ export interface NamespaceFilter {
   readonly names?: readonly string[] | undefined;
   /** @internal If set, every matching namespace matches one of these globs. */
   readonly globs?: readonly string[] | undefined;
+  /** @internal Read it with `globListsOf`. */
+  readonly globLists?: () => (readonly string[])[];
   matches(namespace: string): boolean;
 }
 
@@ -78,6 +80,7 @@ function compileNow(pattern: string, field: string): Glob {
     literalPrefix: everything ? '' : prefix,
     prefixes: [everything ? '' : prefix],
     names: literals === -1 ? [prefix] : undefined,
+    globLists: () => [[pattern]],
     matches,
   };
 

@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
-import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
+import { compileGlob, DEFAULT_GLOB, type Glob, literalGlob, type NamespaceFilter } from './glob.js';
 import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
 import { compileTemplates } from './templates.js';
 import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
@@ -44,6 +44,7 @@ export function compileNamespaces(terms: NamespaceTerms, termNames = TOP_LEVEL_N
     prefixes: wanted.prefixes,
     names: wanted.names,
     globs: wanted.globs,
+    globLists: () => globListsOf(wanted),
     matches: (namespace) => wanted.matches(namespace) && !unwanted.some((filter) => filter.matches(namespace)),
   };
 }
@@ -70,6 +71,7 @@ function compileGlobs(globs: readonly string[], ignoreCase: boolean, termNames: 
     prefixes: shortestOf(wanted.map(({ literalPrefix, names }) => (names ? literalPrefix + NAME_END : literalPrefix))),
     names: wanted.every(({ names }) => names !== undefined) ? prefixes : undefined,
     globs: ignoreCase || globs.length === 0 ? undefined : globs,
+    globLists: () => (globs.length === 0 ? [] : [ignoreCase ? globs.map(withoutCasedIds) : globs]),
     matches: (namespace) => wanted.some((filter) => filter.matches(namespace)),
   };
 }
@@ -90,6 +92,7 @@ export function unionOf(filters: readonly NamespaceFilter[]): NamespaceFilter {
     prefixes: shortestOf(filters.flatMap(({ names, prefixes }) => names?.map((name) => name + NAME_END) ?? prefixes)),
     names: filters.every(({ names }) => names !== undefined) ? filters.flatMap(({ names }) => names ?? []) : undefined,
     globs: filters.every(({ globs }) => globs !== undefined) ? filters.flatMap(({ globs }) => globs ?? []) : undefined,
+    globLists: () => [filters.flatMap((filter) => globListsOf(filter)[0] ?? DEFAULT_GLOB)],
     matches: (namespace) => filters.some((filter) => filter.matches(namespace)),
   };
 }
@@ -112,6 +115,26 @@ function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literal
   return { literalPrefix: prefix, matches: (namespace) => matches(namespace.toLowerCase()) };
 }
 
+/**
+ * @internal Every namespace of the filter matches a glob in each of the lists, apart from leading dots and the case of
+ * components without digits.
+ */
+export function globListsOf({ globLists, globs, prefixes }: NamespaceFilter): (readonly string[])[] {
+  if (globLists !== undefined) return globLists();
+  if (globs !== undefined) return [globs];
+  return prefixes.includes('') ? [] : [prefixes.map(literalGlob).flatMap(globsOfPrefix)];
+}
+
+function withoutCasedIds(glob: string): string {
+  const isCasedId = (text: string): boolean => /\d/.test(text) && /[^\d-]/.test(text);
+  return glob.replace(/[^/]+/g, (text) => (isCasedId(text) ? `${text.replace(/\*$/, '')}*` : text));
+}
+
+function globsOfPrefix(prefix: string): string[] {
+  if (prefix.endsWith(NAME_END)) return [prefix.slice(0, -1)];
+  return prefix.endsWith('/') ? [`${prefix}**`] : [`${prefix}*`, `${prefix}*/**`];
+}
+
 /** Returns the intersection of two filters. */
 export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): NamespaceFilter {
   const prefixes: string[] = [];
@@ -124,6 +147,7 @@ export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): Namespac
     prefixes,
     names: (filter.names ?? to.names)?.filter((name) => filter.matches(name) && to.matches(name)),
     globs: filter.globs ?? to.globs,
+    globLists: () => [filter, to].flatMap(globListsOf),
     matches: (namespace) => filter.matches(namespace) && to.matches(namespace),
   };
 }

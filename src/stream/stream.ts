@@ -47,6 +47,7 @@ import {
   packBody,
 } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
+import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { CheckpointCommitter } from './checkpoint-committer.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
@@ -430,6 +431,11 @@ export class Stream {
       withAddedTags: true,
       ...options,
     });
+  }
+
+  /** @internal See {@link untaggedEvents}. */
+  untagged(request: UntaggedRequest): Promise<UntaggedPage> {
+    return untaggedEvents(this.group, this.index, request);
   }
 
   /**

@@ -48,7 +48,7 @@ function componentsOf(namespace: string): (Component | undefined)[] {
   return components;
 }
 
-/** `tagNames` comes from {@link TagNames}. The keys of ids omit it, because there are so many of them. */
+/** `tagNames` is a suffix from tag-names.ts. The keys of ids omit it, because there are so many of them. */
 export function componentKeysOf(namespace: string, tagNames: string): string[] {
   // A purge leaves no key for a blank, so indexing the purged record must not yield one either.
   if (namespace === ERASED_NAMESPACE) return [];
@@ -81,17 +81,13 @@ export function componentKeysOf(namespace: string, tagNames: string): string[] {
   return keys;
 }
 
-/** Every component key of an event in this namespace starts with one of these, whatever its tags. */
-export function componentPrefixesOf(namespace: string): string[] {
-  return [UNLISTED_COMPONENTS, ...componentKeysOf(namespace, '')];
-}
-
 function shortHash(hash: number): number {
   return 1 + ((hash >>> 1) % 255);
 }
 
 /** A component of a glob that has no wildcard. */
 export interface Literal extends Component {
+  readonly text: string;
   /** The common prefix of its keys. */
   readonly prefix: string;
   /** Its position in a name. Negative if it counts from the end, and undefined between two `**`. */
@@ -117,7 +113,7 @@ export class ComponentPattern {
       const [component] = isWild(text) ? [] : componentsOf(text);
       if (component === undefined) continue;
       const at = first === -1 || position < first ? position : position > last ? position - texts.length : undefined;
-      this.literals.unshift({ ...component, at, prefix: componentKeysOf(text, '').join('').slice(0, 5) });
+      this.literals.unshift({ ...component, text, at, prefix: componentKeysOf(text, '').join('').slice(0, 5) });
     }
     const rest = texts.slice(texts.findIndex(isWild));
     this.needsPrefix = /^[^*?]/.test(rest[0] ?? '') && rest.every(isWild);

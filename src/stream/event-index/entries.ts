@@ -1,5 +1,3 @@
-import { assert } from '../../base/index.js';
-
 /*
  * An entry is a key's length (2 bytes), the key, and a value. Blocks and memory tables both hold entries in one buffer
  * and refer to them by offset. Sorting strings instead would miss the CPU cache on nearly every comparison.
@@ -66,35 +64,48 @@ export function lowerBound(sorted: SortedEntries, key: string, index: number): n
   return low;
 }
 
-/**
- * The number of key bytes that form one digit of the radix sort. A digit and a position together fit into the 53 bits
- * of a float, which typed arrays sort natively.
- */
-const DIGIT_BYTES = 4;
-const POSITIONS = 2 ** 20;
 const INSERTION_SORT_MAX = 16;
+/** Longer than any key. */
+const ALL_EQUAL = 2 ** 16;
+/** A digit of the radix sort is a byte plus 1, or 0 at the end of a key. */
+const digitEnds = new Uint32Array(257);
 
-/** Sorts entries by key with a stable radix sort. All keys must agree in their first `depth` bytes. */
-export function sortEntries(bytes: Uint8Array, entries: Uint32Array, start = 0, end = entries.length, depth = 0): void {
-  if (end - start <= INSERTION_SORT_MAX) {
-    insertionSort(bytes, entries, start, end, depth);
-    return;
-  }
-  assert(end - start <= POSITIONS, 'too many index entries');
-  const unsorted = entries.slice(start, end);
-  let shared = Number.POSITIVE_INFINITY;
-  for (let at = 1; at < unsorted.length && shared > depth; at++)
-    shared = firstDifference(bytes, unsorted[0] ?? 0, unsorted[at] ?? 0, depth, shared);
-  if (shared === Number.POSITIVE_INFINITY) return;
-  const ranks = new Float64Array(unsorted.length);
-  for (let at = 0; at < ranks.length; at++) ranks[at] = digitOf(bytes, unsorted[at] ?? 0, shared) * POSITIONS + at;
-  ranks.sort();
-  for (let at = 0; at < ranks.length; ) {
-    const first = at;
-    const base = Math.floor((ranks[at] ?? 0) / POSITIONS) * POSITIONS;
-    for (; at < ranks.length && (ranks[at] ?? 0) < base + POSITIONS; at++)
-      entries[start + at] = unsorted[(ranks[at] ?? 0) - base] ?? 0;
-    sortEntries(bytes, entries, start + first, start + at, shared + DIGIT_BYTES);
+/** Sorts entries by key with a stable radix sort, most significant byte first. */
+export function sortEntries(bytes: Uint8Array, entries: Uint32Array): void {
+  const unsorted = new Uint32Array(entries.length);
+  const digits = new Uint16Array(entries.length);
+  // The keys of a range agree in their first `depth` bytes.
+  const ranges = [{ start: 0, end: entries.length, depth: 0 }];
+  for (let range = ranges.pop(); range !== undefined; range = ranges.pop()) {
+    const { start, end, depth } = range;
+    if (end - start <= INSERTION_SORT_MAX) {
+      insertionSort(bytes, entries, start, end, depth);
+      continue;
+    }
+    let shared = ALL_EQUAL;
+    for (let at = end - 1; at > start && shared > depth; at--)
+      shared = firstDifference(bytes, entries[start] ?? 0, entries[at] ?? 0, depth, shared);
+    if (shared === ALL_EQUAL) continue;
+    digitEnds.fill(0);
+    for (let at = start; at < end; at++) {
+      const entry = entries[at] ?? 0;
+      const digit = entry + 2 + shared < keyEnd(bytes, entry) ? (bytes[entry + 2 + shared] ?? 0) + 1 : 0;
+      unsorted[at] = entry;
+      digits[at] = digit;
+      digitEnds[digit] = (digitEnds[digit] ?? 0) + 1;
+    }
+    for (let digit = 0, next = start; next < end; digit++) {
+      const count = digitEnds[digit] ?? 0;
+      if (count > 1 && digit > 0) ranges.push({ start: next, end: next + count, depth: shared + 1 });
+      next += count;
+      digitEnds[digit] = next;
+    }
+    for (let at = end - 1; at >= start; at--) {
+      const digit = digits[at] ?? 0;
+      const target = (digitEnds[digit] ?? 0) - 1;
+      digitEnds[digit] = target;
+      entries[target] = unsorted[at] ?? 0;
+    }
   }
 }
 
@@ -161,13 +172,4 @@ function firstDifference(bytes: Uint8Array, left: number, right: number, depth: 
   const end = Math.min(leftLength, rightLength, limit);
   for (let at = depth; at < end; at++) if (bytes[left + 2 + at] !== bytes[right + 2 + at]) return at;
   return leftLength === rightLength ? limit : end;
-}
-
-/** The next bytes of a key as a number in base 257, in which 0 represents the end of the key. */
-function digitOf(bytes: Uint8Array, entry: number, depth: number): number {
-  const end = keyEnd(bytes, entry);
-  let digit = 0;
-  for (let at = entry + 2 + depth; at < entry + 2 + depth + DIGIT_BYTES; at++)
-    digit = digit * 257 + (at < end ? (bytes[at] ?? 0) + 1 : 0);
-  return digit;
 }

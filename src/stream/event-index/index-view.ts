@@ -1,19 +1,22 @@
 import { andThen } from '../../async/index.js';
 import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../base/index.js';
-import { ERASED_NAMESPACE, type NamespaceFilter } from '../../event/index.js';
+import { ANY_NAMESPACE, ERASED_NAMESPACE, type NamespaceFilter } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Redaction } from '../../raft-group/index.js';
 import type { EventRow, LogTail } from '../../wire/index.js';
 import { isAbsent } from './absence.js';
 import { childPostings, type Parents } from './children.js';
+import { CopyReader } from './copy-reader.js';
+import { IndexFault } from './folder.js';
 import { recordWithKey } from './idempotency-keys.js';
 import type { IndexTree } from './index-tree.js';
 import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
-import { copiesOf, copyOf, type Found, pageOf } from './point-lookup.js';
+import { copyOf, type Found, pageOf } from './point-lookup.js';
 import type { Posting, Span } from './posting.js';
 import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
 import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from './schedule-keys.js';
 import { newestSnapshot } from './snapshot-keys.js';
+import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
 
 /** An event's record, and its copy unless only the log has the event. */
 export interface IndexedEvent {
@@ -55,7 +58,7 @@ export class IndexView {
     return this.tree === earlier.tree && this.version === earlier.version;
   }
 
-  /** Finds candidates for a query, which may be erased. Read their events with {@link copiesOf} or from the log. */
+  /** Finds candidates for a query, which may be erased. Read their events with {@link copyReader} or from the log. */
   postings(query: WindowQuery, span: Span, limits: WindowLimits): Promise<PostingWindow | undefined> {
     return PostingWindow.collect(this.tree.parts, query, span, limits);
   }
@@ -73,8 +76,23 @@ export class IndexView {
 
   /** The events of a posting whose form is `rows` or `ids`. */
   copiesOf(posting: Posting): EventRow[] | Promise<EventRow[]> {
-    const rows = copiesOf(this.tree, posting);
-    return rows instanceof Promise ? rows.then((read) => this.withoutErased(read)) : this.withoutErased(rows);
+    return andThen(this.copyReader(ANY_NAMESPACE)(posting), (rows) => {
+      // Retention or a purge has removed a copy since the posting was read. The caller falls back to the log.
+      if (rows === undefined) throw new IndexFault('unavailable', `the copies of record ${posting.index} are gone`);
+      return rows;
+    });
+  }
+
+  /** See {@link CopyReader.copiesOf}. */
+  copyReader(namespaces: NamespaceFilter): (posting: Posting) => Found<EventRow[]> {
+    const reader = new CopyReader(this.tree.parts, namespaces);
+    const visible = (rows: EventRow[] | undefined): EventRow[] | undefined => rows && this.withoutErased(rows);
+    return (posting) => andThen(reader.copiesOf(posting), visible);
+  }
+
+  /** Finds the first records that may hold events without a tag. Read them from the log. */
+  untaggedRecords(terms: UntaggedTerms, span: Span): Promise<UntaggedRecords> | undefined {
+    return this.covers(span.from) ? new UntaggedSearch(this.tree.parts, terms, this.hidden).first(span) : undefined;
   }
 
   event(counter: number): Found<IndexedEvent> {

@@ -30,6 +30,8 @@ export const KEY_KINDS = {
   shapes: 10,
   /** A component of a namespace. See component-keys.ts. */
   component: 11,
+  /** A namespace without its id. See template-keys.ts. */
+  template: 12,
   /** A bucket of counters and another key. See back-references.ts. */
   backReference: 31,
 } as const;
@@ -57,7 +59,7 @@ export function textOf(key: string): string {
  * Tag keys and type keys end with a type hash of this many bytes. A collision only adds events that the query then
  * rejects.
  */
-const TYPE_HASH_BYTES = 4;
+export const TYPE_HASH_BYTES = 4;
 
 /** A call of `crc32` costs several times as much as a lookup. */
 const typeHashes = new Map<string, string>();
@@ -107,6 +109,10 @@ export function mayRepeatRecord(key: string): boolean {
 /** The inverse of {@link linkKey}. */
 export function linkedKeyIn(key: string): string {
   return key.slice(1, key.lastIndexOf('\0'));
+}
+
+export function passIn(key: string): string {
+  return key.slice(key.lastIndexOf('\0') + 1);
 }
 
 /** The type hash in the key of a tag, or in its link key. */

@@ -39,15 +39,17 @@ export async function loadRows(view: IndexView, query: Query, terms: LoadTerms):
     limits,
   );
   if (window?.span.from !== from || window.span.to !== to) return undefined;
+  if (window.postings.reduce((ids, { form, count }) => ids + (form === FORMS.ids ? count : 0), 0) > IDS_MAX)
+    return undefined;
   const rows: EventRow[] = [];
   const matches = rowTestOf(query);
+  const copiesOf = view.copyReader(query.namespaces);
   let bytes = 0;
-  let ids = 0;
   for (const posting of backwards ? window.postings.reverse() : window.postings) {
-    if (posting.form === FORMS.ids) ids += posting.count;
-    if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
-    const copies = view.copiesOf(posting);
-    for (const row of copies instanceof Promise ? await copies : copies) {
+    const reading = copiesOf(posting);
+    const copies = reading instanceof Promise ? await reading : reading;
+    if (copies === undefined) return undefined;
+    for (const row of copies) {
       if (row.counter <= afterCounter || !matches(row, posting)) continue;
       rows.push(row);
       bytes += row.end - row.start + row.namespace.length;

@@ -52,6 +52,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
   private readonly entries = new ByteSink();
   private readonly postings = new ByteSink();
+  private lastPosting = 0;
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
   private readonly groups: Uint32Array[] = [];
@@ -125,13 +126,18 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   }
 
   open(key: string): ByteSink {
-    const { entries, postings } = this;
+    this.lastPosting = this.postings.byteLength;
+    this.repeat(key);
+    return this.postings;
+  }
+
+  repeat(key: string): void {
+    const { entries } = this;
     if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
     this.offsets.push(entries.byteLength);
     entries.uint16(key.length);
     entries.latin1(key);
-    entries.uint32(postings.byteLength);
-    return postings;
+    entries.uint32(this.lastPosting);
   }
 
   noteTagged(typeHash: string, namespace: string): void {
@@ -145,9 +151,11 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   *writing(writer: RunWriter): Work<void> {
     const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
     const { bytes, postingBytes } = this;
+    // A slice of one string costs a fraction of decoding each key.
+    const keys = bytes.toString('latin1', 0, this.entries.byteLength);
     let written = 0;
     for (const entry of entries) {
-      const key = keyAt(bytes, entry);
+      const key = keys.slice(entry + 2, keyEnd(bytes, entry));
       const start = this.postingStart(entry);
       const extent = postingExtent(postingBytes, start);
       writer.add(key, postingBytes, extent);

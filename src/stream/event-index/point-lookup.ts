@@ -1,10 +1,9 @@
 import { andThen } from '../../async/index.js';
 import type { ActorId, Counter } from '../../base/index.js';
 import { type EventRow, splitRows } from '../../wire/index.js';
-import { IndexFault } from './folder.js';
 import { namespaceKeyIn } from './id-pages.js';
 import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from './keys.js';
-import { FORMS, firstPosting, type IndexPart, idsOf, type Posting, WHOLE_LOG } from './posting.js';
+import { FORMS, firstPosting, type IndexPart, type KeyCursor, type Posting, WHOLE_LOG } from './posting.js';
 
 interface Parts {
   /** Oldest first. */
@@ -17,7 +16,11 @@ export type Found<Value> = Value | undefined | Promise<Value | undefined>;
 /** The page with an event's record and actor, or undefined if the index does not cover it. */
 export function pageOf(tree: Parts, counter: number): Found<Posting> {
   const cursor = partOf(tree, counter)?.cursor();
-  if (cursor === undefined) return undefined;
+  return cursor && pageAt(cursor, counter);
+}
+
+/** Like {@link pageOf}, in the part that covers the event. */
+export function pageAt(cursor: KeyCursor, counter: number): Found<Posting> {
   const page = andThen(cursor.seek(counterKey(KEY_KINDS.record, counter)), (key) =>
     key?.charCodeAt(0) === KEY_KINDS.record ? firstPosting(cursor, key, WHOLE_LOG) : undefined,
   );
@@ -32,7 +35,7 @@ export function copyOf(tree: Parts, page: Posting, counter: number): Found<Event
   return andThen(firstPosting(cursor, key, { from: page.index, to: page.index }), (posting) => rowOf(posting, counter));
 }
 
-function rowOf(posting: Posting | undefined, counter: number): EventRow | undefined {
+export function rowOf(posting: Posting | undefined, counter: number): EventRow | undefined {
   const row = posting?.form === FORMS.rows ? rowsIn(posting).find((each) => each.counter === counter) : undefined;
   if (row === undefined) return undefined;
   // Copied, so that a slow reader does not retain a whole memory table.
@@ -40,28 +43,11 @@ function rowOf(posting: Posting | undefined, counter: number): EventRow | undefi
   return { counter: row.counter, actor: row.actor, namespace: row.namespace, bytes, start: 0, end: bytes.byteLength };
 }
 
-/** The copies of the events of a posting whose form is `rows` or `ids`. */
-export function copiesOf(tree: Parts, posting: Posting): EventRow[] | Promise<EventRow[]> {
-  return posting.form === FORMS.rows ? rowsIn(posting) : copiesById(tree, posting);
-}
-
 export function rowsIn(posting: Posting): EventRow[] {
   const { key, count, first, firstActor, bytes, start, end } = posting;
   if (!isNamespaceKey(key)) return splitRows(posting, '');
   if (count > 1) return splitRows(posting, textOf(key));
   return [{ counter: first as Counter, actor: firstActor as ActorId, namespace: textOf(key), bytes, start, end }];
-}
-
-async function copiesById(tree: Parts, posting: Posting): Promise<EventRow[]> {
-  const rows: EventRow[] = [];
-  for (const counter of idsOf(posting).keys()) {
-    const page = await pageOf(tree, counter);
-    const row = page && (await copyOf(tree, page, counter));
-    // Retention or a purge has removed the copy since the posting was read. The caller falls back to the log.
-    if (row === undefined) throw new IndexFault('unavailable', `the copy of event ${counter} is gone`);
-    rows.push(row);
-  }
-  return rows;
 }
 
 function partOf({ parts }: Parts, counter: number): IndexPart | undefined {

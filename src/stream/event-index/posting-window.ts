@@ -1,7 +1,17 @@
 import type { TimeSlices } from '../../async/index.js';
-import { keyAfter } from './keys.js';
-import { FORMS, type IndexPart, type KeyCursor, type Posting, type Span } from './posting.js';
-import { cheapestOf, hasKey, type KeySet, linkChoicesOf, type QueryPlan, UNLISTED_CHOICE } from './query-plan.js';
+import { type CountedKeys, KeyCounter } from './component-plan.js';
+import { exactRange, keyAfter, LINK_PREFIX } from './keys.js';
+import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from './posting.js';
+import {
+  type Choice,
+  cheapestOf,
+  hasAtMost,
+  hasKey,
+  type KeySet,
+  linkChoicesOf,
+  type QueryPlan,
+  UNLISTED_CHOICE,
+} from './query-plan.js';
 
 export interface WindowQuery {
   readonly plan: QueryPlan;
@@ -19,9 +29,17 @@ export interface WindowLimits {
   readonly bytes: number;
   /** The number of keys that may be examined for one item in one part. */
   readonly keys: number;
+  /** The number of names that may be examined instead of using component keys. Default: `keys`. */
+  readonly names?: number;
 }
 
 const KEYS_AT_ONCE = 16;
+/** Examining this many names, or reading this many ids, costs less than counting component keys. */
+const UNCOUNTED = 24;
+/** Reading an event by its id costs about as much as reading this many copies. */
+const COPIES_PER_ID = 8;
+/** Component keys are small, so a limit on keys allows this many times as many of them, or of their events. */
+const COMPONENT_FACTOR = 4;
 /**
  * Payloads are views of blocks. After this many postings, the payloads are copied, so that the window does not retain
  * the blocks.
@@ -30,7 +48,7 @@ const VIEWS_MAX = 256;
 
 /** The first postings of a search, from all matching keys, in the order of the search. */
 export class PostingWindow {
-  readonly postings: Posting[] = [];
+  postings: Posting[] = [];
   /**
    * The window has every matching posting of these records. Only the end that is farther along in the search direction
    * changes.
@@ -38,6 +56,8 @@ export class PostingWindow {
   readonly span: { from: number; to: number };
   /** The number of keys that were examined. */
   keys = 0;
+  /** Whether the postings of the first record alone exceeded the limits. */
+  isCrowded = false;
   private readonly query: WindowQuery;
   private readonly limits: WindowLimits;
   private bytes = 0;
@@ -65,9 +85,9 @@ export class PostingWindow {
       if (part.after >= window.span.to || part.tail.index < window.span.from) continue;
       if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) continue;
       const cursor = part.cursor();
-      for (const sets of query.plan.choices) {
-        if (sets === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
-        if (await window.addCheapest(part, cursor, sets)) continue;
+      for (const choice of query.plan.choices) {
+        if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
+        if (await window.addCheapest(part, cursor, choice, '')) continue;
         window.endBefore(query.backwards ? part.tail.index : part.after + 1);
         break;
       }
@@ -104,20 +124,61 @@ export class PostingWindow {
       if (!part.hasLinks || span.from > Math.min(span.to, part.tail.index)) continue;
       if (part.tail.nextCounter <= query.afterCounter + 1) continue;
       const cursor = part.cursor();
-      for (const sets of choices) if (!(await this.addCheapest(part, cursor, sets))) return false;
+      for (const choice of choices) if (!(await this.addCheapest(part, cursor, choice, LINK_PREFIX))) return false;
     }
     return true;
   }
 
-  /** Adds the postings of one of the sets. Returns false if it has too many keys. */
-  private async addCheapest(part: IndexPart, cursor: KeyCursor, sets: readonly KeySet[]): Promise<boolean> {
+  /** Adds the postings of one alternative. Returns false if all have too many keys. */
+  private async addCheapest(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): Promise<boolean> {
+    const { sets, components } = choice;
+    const { keys, names = keys } = this.limits;
     const reading = sets[0]?.patterns && part.shapes();
     const shapes = reading instanceof Promise ? await reading : reading;
-    const set = sets.length === 1 ? sets[0] : await cheapestOf(sets, cursor, this.span, this.limits.keys, shapes);
+    const [first] = sets;
+    const hasComponents = part.format > 2;
+    if (first?.namespaces !== undefined && hasComponents) {
+      if (await this.tryAdd(first, cursor, Math.min(keys, UNCOUNTED))) return true;
+      const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
+      if (found === undefined) return await this.addSet(first, cursor, keys);
+      // Names have their copies next to each other, so they are cheaper unless they outnumber the events.
+      const namesMax = Math.min(names, found.events);
+      const isByName = namesMax > UNCOUNTED && (await hasAtMost(first, namesMax, cursor, this.query.slices));
+      return await this.addSet(isByName ? first : setOf(found), cursor, Number.POSITIVE_INFINITY);
+    }
+    const isOnly = sets.length === 1 && !(hasComponents && components.isUsable);
+    const { set, cost } = isOnly ? { set: first, cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
     if (set === undefined) return true;
+    const ids = set.isById ? cost : cost / COPIES_PER_ID;
+    const found = hasComponents && ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;
+    return await this.addSet(found === undefined ? set : setOf(found), cursor, keys, shapes);
+  }
+
+  private rarest(
+    cursor: KeyCursor,
+    { components }: Choice,
+    lead: string,
+    limit: number,
+  ): Promise<CountedKeys | undefined> {
+    const keysMax = COMPONENT_FACTOR * this.limits.keys;
+    const counter = new KeyCounter({ cursor, span: this.span, slices: this.query.slices, lead, keysMax });
+    return components.rarest(counter, components.needsPrefix ? Math.min(limit, keysMax) : limit);
+  }
+
+  /** Like {@link addSet}, but adds nothing if the set has too many keys. */
+  private async tryAdd(set: KeySet, cursor: KeyCursor, keys: number): Promise<boolean> {
+    const { bytes, firstView } = this;
+    const before = this.postings.slice();
+    if (await this.addSet(set, cursor, keys)) return true;
+    [this.postings, this.bytes, this.firstView] = [before, bytes, firstView];
+    return false;
+  }
+
+  /** Returns false if the set has more than `keys` keys, unless it lists each of them. */
+  private async addSet(set: KeySet, cursor: KeyCursor, keys: number, shapes?: PartShapes): Promise<boolean> {
     const { ranges } = set;
     const { backwards, slices } = this.query;
-    const keysMax = this.keys + this.limits.keys;
+    const keysMax = this.keys + keys;
     // A seek often ends at or beyond the start of the next range, which then needs no seek. A namespace subtree
     // therefore costs only one seek.
     let key: string | undefined = '';
@@ -172,6 +233,7 @@ export class PostingWindow {
     if (nearest !== undefined && excess?.index === nearest.index) {
       // Too many keys of this record match, so read it from the log instead.
       postings.splice(0, postings.length, { ...nearest, form: FORMS.log, end: nearest.start });
+      this.isCrowded = true;
       this.endBefore(nearest.index + step);
     } else if (excess !== undefined) this.endBefore(excess.index);
     postings.length = postings.findLastIndex(({ index }) => this.covers(index)) + 1;
@@ -184,4 +246,8 @@ export class PostingWindow {
     if (this.query.backwards) span.from = Math.max(span.from, index + 1);
     else span.to = Math.min(span.to, index - 1);
   }
+}
+
+function setOf({ keys }: CountedKeys): KeySet {
+  return { ranges: keys.map(exactRange) };
 }

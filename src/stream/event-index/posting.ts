@@ -52,6 +52,8 @@ export interface PostingSink {
 export interface EventSink extends PostingSink {
   /** Undefined in format 2, which has neither tag names in its keys nor component keys. */
   readonly tagNames: TagNames | undefined;
+  /** Gives a key the posting that was written last. */
+  repeat(key: string): void;
   /** Must be called for each event with tags. */
   noteTagged(typeHash: string, namespace: string): void;
 }
@@ -162,8 +164,8 @@ export function postingExtent(bytes: Buffer, start: number): Pick<Posting, 'inde
   const index = source.varint();
   const count = source.varint();
   const size = source.varint();
-  const end = size % 4 === FORMS.rows ? source.position + (size >>> 2) : readPosting('', bytes, start).end;
-  return { index, count, start, end };
+  for (let bounds = size % 4 === FORMS.rows ? 0 : count > 1 ? 4 : 2; bounds > 0; bounds--) source.skipVarint();
+  return { index, count, start, end: source.position + (size >>> 2) };
 }
 
 /** The log records `from` to `to`, inclusive. */

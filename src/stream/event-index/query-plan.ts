@@ -1,4 +1,6 @@
+import type { TimeSlices } from '../../async/index.js';
 import { type ItemMatcher, type NamespaceFilter, narrowed, type Query } from '../../event/index.js';
+import { ComponentPlan } from './component-plan.js';
 import {
   compareKeys,
   exactRange,
@@ -26,6 +28,8 @@ export interface KeySet {
   readonly namespaces?: NamespaceFilter | undefined;
   /** If the keys are those of a tag, only the types whose namespaces may match one of these belong to the set. */
   readonly patterns?: readonly Shape[] | undefined;
+  /** Whether the postings hold ids instead of copies. */
+  readonly isById?: boolean | undefined;
 }
 
 /** Whether a key in the ranges of a set belongs to it. */
@@ -34,35 +38,53 @@ export function hasKey({ namespaces, patterns }: KeySet, key: string, shapes: Pa
   return patterns === undefined || shapes?.mayMatch(typeHashIn(key), patterns) !== false;
 }
 
+/** The alternative ways to answer one item of a query. */
+export interface Choice {
+  readonly sets: readonly KeySet[];
+  readonly components: ComponentPlan;
+}
+
 export interface QueryPlan {
-  /** For each item of the query, the alternative sets of keys that can answer it. */
-  readonly choices: readonly (readonly KeySet[])[];
-  /** Whether the keys span all namespaces, so that a scan is probably cheaper. */
+  readonly choices: readonly Choice[];
+  /** Whether neither a prefix nor a component limits the namespaces, so that a scan is probably cheaper. */
   readonly isWide: boolean;
 }
 
 /** An item with more globs than this probably selects most types. */
 const PATTERNS_MAX = 32;
 
-export const UNLISTED_CHOICE: readonly KeySet[] = [{ ranges: [exactRange(UNLISTED_TAGS)] }];
+export const UNLISTED_CHOICE: Choice = {
+  sets: [{ ranges: [exactRange(UNLISTED_TAGS)] }],
+  components: new ComponentPlan(),
+};
 
 export function planOf({ namespaces, items }: Query): QueryPlan {
-  const choices: (readonly KeySet[])[] = items?.map((item) => keySetsOf(item, namespaces)) ?? [
-    [namespaceKeys(namespaces)],
-  ];
-  if (choices.some(([first]) => first?.namespaces !== undefined && spansAll(first.namespaces)))
-    return { choices: [[namespaceKeys(namespaces)]], isWide: true };
+  const byName = (): Choice[] => [{ sets: [namespaceKeys(namespaces)], components: new ComponentPlan(namespaces) }];
+  const choices: Choice[] =
+    items?.map((item) => ({
+      sets: keySetsOf(item, namespaces),
+      components: new ComponentPlan(item.namespaces, namespaces),
+    })) ?? byName();
+  if (
+    choices.some(
+      ({ sets: [first], components }) => first?.namespaces && spansAll(first.namespaces) && !components.isUsable,
+    )
+  )
+    return { choices: byName(), isWide: true };
   if (items?.some(({ tags }) => tags.length > 0)) choices.push(UNLISTED_CHOICE);
   return { choices, isWide: false };
 }
 
 /** The choices that find the events of a plan under their link keys. */
 export function linkChoicesOf({ choices }: QueryPlan): QueryPlan['choices'] {
-  return choices.filter((sets) => sets !== UNLISTED_CHOICE).map((sets) => sets.map(linkKeysOf));
+  return choices
+    .filter((choice) => choice !== UNLISTED_CHOICE)
+    .map(({ sets, components }) => ({ sets: sets.map(linkKeysOf), components }));
 }
 
-function linkKeysOf({ ranges, namespaces, patterns }: KeySet): KeySet {
+function linkKeysOf({ ranges, namespaces, patterns, isById }: KeySet): KeySet {
   return {
+    isById,
     ranges: ranges.map(linkRangeOf),
     patterns,
     namespaces: namespaces && { prefixes: [''], matches: (key) => namespaces.matches(linkedKeyIn(key)) },
@@ -76,7 +98,7 @@ function keySetsOf({ namespaces: own, types, tags }: ItemMatcher, required: Name
   const sets = tags.map((tag) => tagKeys(tag, hashes, patterns));
   // The keys of a tag already select by type. Events without a type have no type key.
   if (tags.length === 0 && types.length > 0 && !types.includes(''))
-    sets.push({ ranges: hashes.map((hash) => rangeBelow(typeKey(hash))) });
+    sets.push({ ranges: hashes.map((hash) => rangeBelow(typeKey(hash))), isById: true });
   if (sets.length === 0 || !spansAll(own) || !spansAll(required)) sets.push(namespaceKeys(narrowed(own, required)));
   return sets;
 }
@@ -113,7 +135,7 @@ export async function cheapestOf(
   span: Span,
   keysMax: number,
   shapes: PartShapes | undefined,
-): Promise<KeySet | undefined> {
+): Promise<{ readonly set: KeySet | undefined; readonly cost: number }> {
   let [cheapest] = sets;
   let least = Number.POSITIVE_INFINITY;
   for (const set of sets) {
@@ -121,7 +143,23 @@ export async function cheapestOf(
     if (cost < least) [cheapest, least] = [set, cost];
     if (least <= FEW_EVENTS) break;
   }
-  return cheapest;
+  return { set: cheapest, cost: least };
+}
+
+/** Whether the ranges of a set hold at most `keysMax` keys. */
+export async function hasAtMost(
+  { ranges }: KeySet,
+  keysMax: number,
+  cursor: KeyCursor,
+  slices: TimeSlices,
+): Promise<boolean> {
+  let keys = 0;
+  for (const { from, end } of ranges)
+    for (let key = await cursor.seek(from); key !== undefined && key < end; key = await cursor.seek(keyAfter(key))) {
+      if (++keys > keysMax) return false;
+      if (slices.isDue) await slices.next();
+    }
+  return true;
 }
 
 async function costOf(

@@ -14,6 +14,7 @@ import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
 import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
+import { idPositionIn, templateKeyOf } from './template-keys.js';
 
 /**
  * The events of a key are copied into the index, unless they make up at least this fraction of their record and at
@@ -38,6 +39,8 @@ const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
 const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
 /** The same for component keys. See {@link UNLISTED_COMPONENTS}. */
 const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
+/** This many names of a record keep the keys of their ids before they share a template, so that few templates exist. */
+const UNSHARED_NAMES = 8;
 /** Reading this many events by their ids costs less than reading even a small record. */
 export const FEW_IDS = 4;
 /** Reading an event by its id costs about as much as reading this much of a record. */
@@ -63,6 +66,13 @@ class KeyEvents {
   }
 }
 
+/** The names of a record that differ only in one id, and the keys that they share if they have the same tag names. */
+interface Template {
+  names: number;
+  suffix: string | undefined;
+  components: readonly KeyEvents[];
+}
+
 interface OpenBatch {
   readonly stored: StoredBatch;
   readonly body: BodyReader;
@@ -83,6 +93,7 @@ export class RecordKeys {
   private namespacesByKey: Map<string, KeyEvents> | undefined;
   private readonly types = new Map<string, KeyEvents>();
   private readonly components = new Map<string, KeyEvents>();
+  private readonly templates = new Map<string, Template>();
   private readonly tags = new Map<string, KeyEvents>();
   private readonly parents = new Map<string, KeyEvents>();
   private readonly tagged = new KeyEvents(UNLISTED_TAGS);
@@ -174,10 +185,26 @@ export class RecordKeys {
   private groupByComponents(named: KeyEvents, namespace: string, suffix: string, counter: number): void {
     if (named.components === undefined || named.suffix !== suffix) {
       if (this.components.size > COMPONENT_KEYS_MAX) return;
-      named.components = componentKeysOf(namespace, suffix).map((key) => eventsOf(this.components, key));
+      named.components = this.sharedKeys(namespace, suffix) ?? this.eventsUnder(componentKeysOf(namespace, suffix));
       named.suffix = suffix;
     }
     for (const { counters } of named.components) counters.push(counter);
+  }
+
+  private sharedKeys(namespace: string, suffix: string): readonly KeyEvents[] | undefined {
+    const key = templateKeyOf(namespace);
+    if (key === undefined) return undefined;
+    const template = this.templates.get(key);
+    if (template === undefined) this.templates.set(key, { names: 1, suffix: undefined, components: [] });
+    if (template === undefined || ++template.names <= UNSHARED_NAMES) return undefined;
+    if (template.suffix !== suffix)
+      template.components = this.eventsUnder(componentKeysOf(namespace, suffix).toSpliced(idPositionIn(key), 1, key));
+    template.suffix = suffix;
+    return template.components;
+  }
+
+  private eventsUnder(keys: readonly string[]): KeyEvents[] {
+    return keys.map((key) => eventsOf(this.components, key));
   }
 
   /** `previous` holds the type's previous event. */

@@ -1,7 +1,8 @@
 import { runSliced, type TimeSlices, type Waiter } from '../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
-import { type Event, matchesQuery, type NamespaceFilter, type Query, readBatch } from '../../event/index.js';
-import { type EventRow, eventOfRow, type LogRecord, namespacesIn, plainSizeOf } from '../../wire/index.js';
+import { type Event, matchesQuery, type NamespaceFilter, type Query } from '../../event/index.js';
+import { batchesOf, type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../wire/index.js';
+import { applyAddedTags } from '../added-tags/tagged-records.js';
 import { type LogMatches, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
@@ -11,6 +12,7 @@ import { inOrder } from './load.js';
 import { FORMS, type Posting, type Span } from './posting.js';
 import type { PostingWindow, WindowQuery } from './posting-window.js';
 import { planOf } from './query-plan.js';
+import { BYTES_PER_RECORD, gapRecordsOf, isScanCheaper } from './scan-cost.js';
 
 export interface SearchOptions {
   readonly backwards?: boolean;
@@ -38,10 +40,9 @@ const FIRST_KEYS = 256;
 const FIRST_WINDOW_BYTES = 64 * 1024;
 /** Scanning this much log costs about as much as examining one key, which can mean reading a leaf. */
 const BYTES_PER_KEY = 2048;
-/** The cost of a scanned record in addition to its bytes. */
-const BYTES_PER_RECORD = 256;
-/** Reading this much log between two wanted records costs less than a second read. */
-const GAP_BYTES = 16 * 1024;
+/** After a dense window, at most this many times as many records are scanned without consulting the index. */
+const STRETCH_MAX = 64;
+const FIRST_NAMES = 64;
 /** A scan is worthwhile if at least one of this many sampled namespaces matches. */
 const SAMPLED_NAMES = 16;
 /** A search that has reached the end of the log scans up to this many new records, which are still cached. */
@@ -53,9 +54,9 @@ const COPIES_AT_ONCE = 32;
 /**
  * Finds the events of a query, one step at a time. It uses the index, and scans what the index does not cover.
  *
- * If a pattern spans many names, a scan may be cheaper. The search then alternates between the index and a scan, with
- * growing budgets, and keeps scanning for as long as it finds matches. That costs a small multiple of the better
- * choice.
+ * If the postings of a window are dense, it scans their records instead. Only if the index cannot count the candidates,
+ * because a pattern spans many names and no component key helps, does it alternate between names and a scan, with
+ * growing budgets.
  */
 export class Search {
   private readonly index: EventIndex;
@@ -67,6 +68,8 @@ export class Search {
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
+  /** Set if the last window was dense. `all` holds its records, and `stretch` times as many that follow them. */
+  private dense: { readonly wanted: Span; readonly all: Span; readonly stretch: number } | undefined;
   private readonly waiter: Waiter;
   /** The end of the log when the search began. Scanning later records costs no more than appending them did. */
   private readonly startIndex: number;
@@ -126,13 +129,16 @@ export class Search {
     const covered = view.tail.index;
     if (!view.covers(from) || covered < this.linkIndex) return undefined;
     if (query.backwards && to > covered) return { kind: 'log', from: covered + 1, to };
+    const dense = this.denseRead({ from, to });
+    if (dense !== undefined) return dense;
     const isCurrent = known !== undefined && view.hasPostingsOf(known.view);
     const window =
       isCurrent && known.window.covers(query.backwards ? to : from)
         ? known.window
         : await this.collect(view, { from, to: Math.min(to, covered) });
     if (window === undefined) return undefined;
-    const span = { from: Math.max(from, window.span.from), to: Math.min(to, window.span.to) };
+    if (this.dense !== undefined) return this.denseRead(overlapOf({ from, to }, this.dense.wanted));
+    const span = overlapOf({ from, to }, window.span);
     const found = await this.fetch(view, window.postings, span);
     const through = found.kind === 'log' ? found[query.backwards ? 'from' : 'to'] : found.through;
     // Copy the window's payloads only if a later step needs them. A small query ends with its first step.
@@ -147,10 +153,15 @@ export class Search {
     if (limits.postings > FIRST_POSTINGS) await query.slices.reserve?.();
     // Recent records are cheap to scan, so examine only a few keys if the span is short.
     const keys = Math.min(limits.keys, (span.to - span.from + 1) * (limits.keys / SAMPLED_NAMES));
-    const window = await view.postings(query, span, { ...limits, keys });
+    const window = await view.postings(query, span, {
+      ...limits,
+      keys,
+      names: Math.max(FIRST_NAMES, limits.postings / 2),
+    });
     limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
     limits.bytes = Math.min(LIMITS.readChunkBytes, limits.bytes * GROWTH);
-    this.known = window && { view, window };
+    this.dense = window && this.denseRecords(window);
+    this.known = window && !this.dense ? { view, window } : undefined;
     if (window === undefined) {
       this.scanBudget = limits.keys * BYTES_PER_KEY;
       limits.keys *= GROWTH;
@@ -158,16 +169,42 @@ export class Search {
     return window;
   }
 
+  private denseRecords({ postings, span, isCrowded }: PostingWindow): Search['dense'] {
+    if (!(isCrowded && postings.length === 1) && !isScanCheaper(postings, this.index.log)) return undefined;
+    const [step, end] = this.query.backwards ? [-1, span.from] : [1, span.to];
+    const [nearest = end, farthest = end] = [postings[0]?.index, postings.at(-1)?.index];
+    const stretch = Math.min(STRETCH_MAX, this.dense === undefined ? 1 : GROWTH * this.dense.stretch);
+    const length = step * (farthest - nearest) + 1;
+    const hasEnded = step * (end - farthest) >= length;
+    let missing = this.wanted;
+    const lastWanted = postings.find(({ count }) => {
+      missing -= count;
+      return missing <= 0;
+    });
+    const through = (last: number): Span => ({ from: Math.min(nearest, last), to: Math.max(nearest, last) });
+    const all = through(hasEnded ? farthest : farthest + step * stretch * length);
+    return { wanted: through(lastWanted?.index ?? farthest), all, stretch };
+  }
+
+  /** Returns the start of a span if it is dense. A page then reads only the records that it wants. */
+  private denseRead(span: Span): LogRead | undefined {
+    const start = this.query.backwards ? span.to : span.from;
+    const found =
+      this.dense && [this.dense.wanted, this.dense.all].find(({ from, to }) => from <= start && start <= to);
+    return found && { kind: 'log', ...overlapOf(span, found) };
+  }
+
   /**
    * Reads the index's copies of the events in the first records of a span. If those records have no copies, returns
    * their range to read from the log.
    */
-  private async fetch(view: IndexView, postings: readonly Posting[], span: Span): Promise<LogMatches | LogRead> {
+  private async fetch(view: IndexView, postings: Posting[], span: Span): Promise<LogMatches | LogRead> {
     const { backwards, slices } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
     const copiedEnd = endOfCopies(postings, start, end);
-    if (copiedEnd === start && start < end) return nearbyRecords(postings, start, end, this.gapRecords);
+    if (copiedEnd === start && start < end) return nearbyRecords(postings, start, end, gapRecordsOf(this.index.log));
+    const copiesOf = view.copyReader(this.selected.namespaces);
     const rows: EventRow[] = [];
     let [at, bytes, isReserved] = [start, 0, false];
     for (; at < copiedEnd; at++) {
@@ -178,8 +215,13 @@ export class Search {
         isReserved = true;
         await slices.reserve?.();
       }
-      const copies = view.copiesOf(posting);
-      for (const row of copies instanceof Promise ? await copies : copies) {
+      const reading = copiesOf(posting);
+      const copies = reading instanceof Promise ? await reading : reading;
+      if (copies === undefined) {
+        postings[at] = { ...posting, form: FORMS.log };
+        return await this.fetch(view, postings, span);
+      }
+      for (const row of copies) {
         rows.push(row);
         bytes += row.end - row.start + row.namespace.length;
       }
@@ -192,12 +234,6 @@ export class Search {
     return { kind: 'events', events, bytes, through: logIndex(through) };
   }
 
-  /** The number of records that hold {@link GAP_BYTES} on average. */
-  private get gapRecords(): number {
-    const { storedBytes, commitIndex, begin } = this.index.log;
-    return Math.floor(GAP_BYTES / (BYTES_PER_RECORD + storedBytes / Math.max(1, commitIndex - begin.index)));
-  }
-
   /** Like {@link next}, but always reads the log. */
   async scan(span: Span): Promise<LogMatches> {
     const { backwards, slices } = this.query;
@@ -208,9 +244,8 @@ export class Search {
     if (this.scanBudget > 0 && !this.isFollowing && !(isSampled && sampleMatches(records, this.selected.namespaces)))
       for (const { bytes } of records) this.scanBudget -= BYTES_PER_RECORD + bytes.byteLength;
     const { index: through } = present(records.at(backwards ? 0 : -1), 'a log read returned no records');
-    const events = span.from < this.linkIndex && (await this.index.links.matchesIn(records, this.selected, slices));
-    if (!events) return { kind: 'records', records, through };
-    return { kind: 'events', events, bytes: records.reduce((sum, record) => sum + plainSizeOf(record), 0), through };
+    const found = { kind: 'records', records, through } as const;
+    return span.from < this.linkIndex ? await applyAddedTags(this.index.links, found, this.selected, slices) : found;
   }
 }
 
@@ -219,12 +254,15 @@ export function needsIndex(query: Query): boolean {
   return !planOf(query).isWide;
 }
 
+function overlapOf(left: Span, right: Span): Span {
+  return { from: Math.max(left.from, right.from), to: Math.min(left.to, right.to) };
+}
+
 function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
   const events: Event[] = [];
   for (const [at, row] of rows.entries()) {
     const event = eventOfRow(row);
-    // If the query has no items (tag or type terms), the keys are namespaces that already match, so the event needs no
-    // test.
+    // If the query has no items (tag or type terms), the namespace has already been tested.
     if (query.items === undefined || matchesQuery(query, event)) events.push(event);
     if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
   }
@@ -260,9 +298,9 @@ function nearbyRecords(postings: readonly Posting[], start: number, end: number,
 
 function sampleMatches(records: readonly LogRecord[], namespaces: NamespaceFilter): boolean {
   let left = SAMPLED_NAMES;
-  for (const { kind, payload } of records) {
-    const batch = kind === 'events' ? readBatch(payload, 0) : undefined;
-    const names = batch === undefined || batch.header.count === 0 ? [] : namespacesIn(batch.body, left);
+  for (const record of records) {
+    const [batch] = record.kind === 'events' ? batchesOf(record) : [];
+    const names = batch === undefined ? [] : namespacesIn(batch.body, left);
     if (names.some((name) => namespaces.matches(name))) return true;
     left -= names.length;
     if (left === 0) break;

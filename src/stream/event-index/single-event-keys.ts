@@ -40,13 +40,17 @@ export function addSingleEvent(record: LogRecord, sink: EventSink): boolean {
     namedRow.clear();
     writeRowNamespace(namedRow, namespace);
     row.copyTo(namedRow);
-    for (const tag of tags) writeRowsPosting(sink.open(tagKey(tag, typeHash)), bounds, namedRow);
+    for (const tag of tags)
+      if (tag === tags[0]) writeRowsPosting(sink.open(tagKey(tag, typeHash)), bounds, namedRow);
+      else sink.repeat(tagKey(tag, typeHash));
   }
   const suffix = sink.tagNames?.suffixOf(event.tags);
   const listing = suffix === undefined ? [] : componentKeysOf(namespace, suffix);
   if (parentId) listing.push(counterKey(KEY_KINDS.parent, parentId.counter));
-  for (const each of listing) writePosting(sink.open(each), bounds, FORMS.ids);
-  if (type === undefined) return true;
-  writePosting(sink.open(typeKey(typeHash) + (suffix ?? '')), bounds, suffix === undefined ? FORMS.log : FORMS.ids);
+  if (type !== undefined && suffix !== undefined) listing.push(typeKey(typeHash) + suffix);
+  else if (type !== undefined) writePosting(sink.open(typeKey(typeHash)), bounds, FORMS.log);
+  const last = listing.pop();
+  if (last !== undefined) writePosting(sink.open(last), bounds, FORMS.ids);
+  for (const each of listing) sink.repeat(each);
   return true;
 }

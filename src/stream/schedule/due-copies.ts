@@ -2,6 +2,7 @@ import {
   ANY_NAMESPACE,
   type Event,
   type EventId,
+  globListsOf,
   type NamespaceFilter,
   type NewEvent,
   parseEventId,
@@ -112,14 +113,24 @@ function withDueNamespaces(filter: NamespaceFilter): NamespaceFilter {
   return {
     names: names && [...names, ...names.map(dueNamespace)],
     prefixes: coversCopies ? prefixes : [...prefixes, ...prefixes.map(dueNamespace)],
+    globLists: () => globListsOf(filter).map((globs) => [...globs, ...globs.map(dueGlob)]),
     matches: (namespace) => filter.matches(deliveredNamespace(namespace)),
   };
+}
+
+/** Matches at least the due copies of a glob's namespaces. */
+function dueGlob(glob: string): string {
+  // These may match names both with and without a leading slash.
+  if (/^[/*]*$/.test(glob)) return '**';
+  if (glob.startsWith('*')) return `/${glob}`;
+  return dueNamespace(glob);
 }
 
 /** Matches the due copies of the events in some namespaces. */
 export function dueCopiesOf(filter: NamespaceFilter): NamespaceFilter {
   return {
     prefixes: filter.prefixes.includes('') ? [ROOT] : filter.prefixes.map(dueNamespace),
+    globLists: () => globListsOf(filter).map((globs) => globs.map(dueGlob)),
     matches: (namespace) => isDueNamespace(namespace) && filter.matches(deliveredNamespace(namespace)),
   };
 }

@@ -118,6 +118,6 @@ for (const [title, [query, expected, leavesMax]] of Object.entries(QUERIES)) {
 test('load returns undefined for a large result, a wide glob or events not copied into the index', async () => {
   const through = stream.group.commitIndex;
   assert.equal(await stream.load(compileQuery({ tags: ['user:7'] }), { through, maxBytes: 1000 }), undefined);
-  for (const terms of [{}, { globs: ['/accounts/*/none'] }, { tags: ['tenant'] }])
+  for (const terms of [{}, { globs: ['/accounts/*/n*'] }, { tags: ['tenant'] }])
     assert.equal(await load(terms), undefined, JSON.stringify(terms));
 });

@@ -1,0 +1,62 @@
+import { runSliced } from '../../async/index.js';
+import { LIMITS, logIndex } from '../../base/index.js';
+import { type Event, sizeOf } from '../../event/index.js';
+import { selected } from '../consumers/selected.js';
+import { type EventIndex, Search } from '../event-index/index.js';
+import { hasTagNamed } from '../event-index/tag-names.js';
+import type { UntaggedTerms } from '../event-index/untagged-records.js';
+import type { LogMatches } from '../ports.js';
+import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
+
+export interface UntaggedRequest extends UntaggedTerms {
+  readonly afterCounter: number;
+}
+
+export interface UntaggedPage {
+  readonly events: readonly Event[];
+  /** The `afterCounter` of the next page, or undefined if this is the last. Even an empty page may have a successor. */
+  readonly nextAfter: number | undefined;
+}
+
+/**
+ * Returns the first applied events that match a query and have no tag of a name, counting added tags. A page ends early
+ * once the examined events fill one read, which limits its cost if the index cannot skip the tagged ones.
+ */
+export function untaggedEvents(group: StreamGroup, index: EventIndex, request: UntaggedRequest): Promise<UntaggedPage> {
+  const { query, tagName, limit, slices } = request;
+  return retryIfOvertaken(group, async () => {
+    const after = Math.max(request.afterCounter, firstOf(group).firstCounter - 1);
+    const events: Event[] = [];
+    let bytes = 0;
+    for await (const found of candidates(group, index, { ...request, afterCounter: after }))
+      for (const event of await runSliced(slices, selected(found, query, after))) {
+        // The data would keep the event's whole record in memory.
+        if (!hasTagNamed(event.tags, tagName)) events.push({ ...event, data: Buffer.from(event.data) });
+        bytes += sizeOf(event);
+        if (events.length >= limit || bytes >= LIMITS.readChunkBytes) return { events, nextAfter: event.id.counter };
+      }
+    return { events, nextAfter: undefined };
+  });
+}
+
+async function* candidates(
+  group: StreamGroup,
+  index: EventIndex,
+  request: UntaggedRequest,
+): AsyncGenerator<LogMatches> {
+  const { query, afterCounter, limit, slices } = request;
+  const to = group.state.appliedIndex;
+  const search = new Search(index, query, { afterCounter, limit, slices, withAddedTags: true });
+  for (let from: number = (await indexKeptFrom(group, afterCounter + 1)) ?? to + 1; from <= to; ) {
+    const span = { from, to };
+    const found = await index.query(to, (view) => view.untaggedRecords(request, span), slices);
+    const { indexes, through = to } = found ?? {};
+    for (const each of indexes ?? []) yield await search.scan({ from: each, to: each });
+    while (indexes === undefined && from <= through) {
+      const matches = await search.next(logIndex(from), logIndex(through));
+      yield matches;
+      from = matches.through + 1;
+    }
+    from = through + 1;
+  }
+}

@@ -1,0 +1,66 @@
+import { andThen } from '../../async/index.js';
+import type { NamespaceFilter } from '../../event/index.js';
+import type { EventRow } from '../../wire/index.js';
+import { namespaceKeyIn } from './id-pages.js';
+import { isLinkKey, linkKey, passIn, textOf } from './keys.js';
+import { type Found, pageAt, rowOf, rowsIn } from './point-lookup.js';
+import { FORMS, firstPosting, type IndexPart, idsOf, type KeyCursor, type Posting } from './posting.js';
+
+/** Reads the events of postings, one call at a time. It keeps its position, because nearby ids share a leaf. */
+export class CopyReader {
+  private readonly parts: readonly IndexPart[];
+  private readonly namespaces: NamespaceFilter;
+  private current: { readonly part: IndexPart; readonly pages: KeyCursor; readonly names: KeyCursor } | undefined;
+
+  constructor(parts: readonly IndexPart[], namespaces: NamespaceFilter) {
+    this.parts = parts;
+    this.namespaces = namespaces;
+  }
+
+  /** Skips the ids of other namespaces. Returns undefined if the posting's record must be read from the log. */
+  copiesOf(posting: Posting): Found<EventRow[]> {
+    if (posting.form === FORMS.rows) return rowsIn(posting);
+    if (posting.form === FORMS.log) return undefined;
+    return posting.count === 1 ? this.byId(posting, posting.first) : this.byIds(posting);
+  }
+
+  private async byIds(posting: Posting): Promise<EventRow[] | undefined> {
+    const rows: EventRow[] = [];
+    for (const counter of idsOf(posting).keys()) {
+      const found = await this.byId(posting, counter);
+      if (found === undefined) return undefined;
+      rows.push(...found);
+    }
+    return rows;
+  }
+
+  private byId({ key, index }: Posting, counter: number): Found<EventRow[]> {
+    const part = this.parts.find(({ tail }) => counter < tail.nextCounter);
+    if (part === undefined) return undefined;
+    if (this.current?.part !== part) this.current = { part, pages: part.cursor(), names: part.cursor() };
+    const { pages, names } = this.current;
+    return andThen(pageAt(pages, counter), (page): Found<EventRow[]> => {
+      const name = page && namespaceKeyIn(page, counter);
+      if (name === undefined) return undefined;
+      if (!this.namespaces.matches(textOf(name))) return [];
+      if (isLinkKey(key)) return this.linked(linkKey(name, passIn(key)), index, counter);
+      return andThen(firstPosting(names, name, { from: index, to: index }), (posting) => {
+        const row = rowOf(posting, counter);
+        return row && [row];
+      });
+    });
+  }
+
+  private async linked(key: string, index: number, counter: number): Promise<EventRow[] | undefined> {
+    for (const part of this.parts) {
+      if (!part.hasLinks || part.tail.index < index) continue;
+      let row: EventRow | undefined;
+      await part.cursor().visit(key, { from: index, to: index }, false, (posting) => {
+        row = rowOf(posting, counter);
+        return row === undefined;
+      });
+      if (row !== undefined) return [row];
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,26 @@
+import { KEY_KINDS, keyOf } from './keys.js';
+
+/*
+ * A bulk import names a different aggregate in each event, so a component key per id would double its postings. If many
+ * names of a record differ only in one id, they share a template key instead: the name with a zero byte for the id. To
+ * find an id, a query fills it into each template and looks up the resulting name.
+ */
+
+export const TEMPLATE_PREFIX = String.fromCharCode(KEY_KINDS.template);
+
+/** Words, an id as component-keys.ts defines it, and more words. Any other digit could make templates numerous. */
+const ONE_ID = /^(\D*[^/\d]\/)(?:\d|[^/\d]+\d[^/\d]*\d)[^/]*((?:\/\D*)?)$/;
+
+export function templateKeyOf(namespace: string): string | undefined {
+  const match = ONE_ID.exec(namespace);
+  return match === null ? undefined : keyOf(`${TEMPLATE_PREFIX}${match[1]}\0${match[2]}`);
+}
+
+/** The position of the id among the non-empty components. */
+export function idPositionIn(templateKey: string): number {
+  return templateKey.slice(1).split('/').filter(Boolean).indexOf('\0');
+}
+
+export function namespaceKeyFrom(templateKey: string, id: string): string {
+  return templateKey.slice(1).split('\0').join(keyOf(id));
+}

@@ -1,0 +1,200 @@
+/** Counts the work of globs in a shop with a few refunds, whose log and leaves are not cached. */
+import assert from 'node:assert/strict';
+import { mock, test } from 'node:test';
+import { actorId, counter, LIMITS } from '../../../src/base/index.js';
+import {
+  compileConditions,
+  compileQuery,
+  matchesQuery,
+  type NewEvent,
+  type QueryTerms,
+} from '../../../src/event/index.js';
+import { scopeOf } from '../../../src/service/auth/authorize.js';
+import { filterFor } from '../../../src/service/read/read-request.js';
+import { scanLog } from '../../../src/stream/consumers/log-scan.js';
+import { UNSLICED } from '../../../src/stream/index.js';
+import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
+import { readWith } from '../../service/read-fixture.js';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+import { finished } from './filled-stream.js';
+
+const EVENTS = 30_000;
+const PER_RECORD = 100;
+const RARE = [
+  '/orders/#/refunded',
+  '/tenants/#/refunds/1#',
+  '/#/orders/7/placed',
+  '/gifts/#/placed',
+  '/orders/#/ended',
+];
+const COMMON = [
+  '/orders/#/placed',
+  '/orders/#/paid',
+  '/sessions/#/ended',
+  '/tenants/#/orders/1#',
+  '/#/orders/1#/placed',
+];
+
+/** Each rare kind has five events. Only the paid orders lack the tag of their customer, and one placed order. */
+function eventAt(at: number): NewEvent {
+  const template = (at % 1200 === 600 ? RARE[Math.floor(at / 1200) % 5] : COMMON[at % 5]) ?? '';
+  const isTagged = template.startsWith('/orders') && !template.endsWith('paid') && at !== 20_005;
+  const [type, tags] = [at % 7 === 0 ? undefined : 'event', isTagged ? [`customer:${at % 3}`] : undefined];
+  return { namespace: template.replaceAll('#', String(at + 10)), type, tags, data: Buffer.alloc(100) };
+}
+
+const all = Array.from({ length: EVENTS }, (_, at) => eventAt(at));
+const posted: number[] = [];
+const webhooks = {
+  async post({ event }: { event: { id: string } }) {
+    posted.push(Number(event.id.slice(0, 20)));
+    return { status: 200, error: '', answer: '' };
+  },
+};
+const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 2 ** 22, webhooks });
+await cluster.elect(1);
+const stream = cluster.stream(1);
+for (let at = 0; at < EVENTS; at += PER_RECORD)
+  await Promise.all([stream.submit(packBody(all.slice(at, at + PER_RECORD))), cluster.settle()]);
+await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+Object.assign(LIMITS, { indexLeafCacheBytes: 0 });
+const files = cluster.node(1).storage.indexFiles(GROUP);
+await readWith(stream, { filter: { tags: ['opens the index'] } });
+const logReads = mock.method(stream.group, 'read');
+
+function matching(terms: QueryTerms): number[] {
+  const query = compileQuery(terms);
+  return all.flatMap((event, at) => (matchesQuery(query, event) ? [at + 1] : []));
+}
+
+/** Visiting the names below `/orders` would take several hundred blocks. */
+async function cheaply<Result>(work: () => Promise<Result>, { blocks = 80, events = 0 } = {}): Promise<Result> {
+  files.reads = 0;
+  logReads.mock.resetCalls();
+  const result = await finished(cluster, work());
+  const records = (await Promise.all(logReads.mock.calls.map((call) => call.result ?? []))).flat();
+  const scanned = records.reduce((sum, { eventCount }) => sum + eventCount, 0);
+  assert.ok(files.reads <= blocks && scanned <= events, `read ${files.reads} blocks and ${scanned} events of the log`);
+  return result;
+}
+
+const REFUNDS = { globs: ['/orders/*/refunded'] };
+const FILTERS: QueryTerms[] = [
+  REFUNDS,
+  ...[
+    '/**/refunded',
+    '/*/orders/7/**',
+    '/tenants/*/refunds/*',
+    '/**/7/**',
+    '/**/9095/**',
+    '/gifts/*/placed',
+    '/orders/*/ended',
+    '/orders/909*/*',
+  ].map((glob) => ({ globs: [glob] })),
+  { globs: ['/orders/*/refunded', '/gifts/**'], exclude: ['/orders/610/*'] },
+  { globs: ['/ORDERS/*/Refunded'], ignoreCase: true },
+  { templates: ['/orders/*/refunded'], subtrees: ['/orders/9095'] },
+  { ...REFUNDS, types: ['event'] },
+  { ...REFUNDS, tags: ['customer:0'] },
+];
+
+for (const filter of FILTERS)
+  test(`${JSON.stringify(filter)} reads a few blocks in both directions`, async () => {
+    const expected = matching(filter);
+    assert.ok(expected.length > 0);
+    assert.deepEqual((await cheaply(() => readWith(stream, { filter }))).counters, expected);
+    assert.deepEqual((await cheaply(() => readWith(stream, { filter, backwards: true }))).counters, expected.reverse());
+  });
+
+test('a page of a common glob reads only its own records', async () => {
+  const filter = { globs: ['/orders/**'] };
+  for (const backwards of [false, true]) {
+    const { counters } = await cheaply(() => readWith(stream, { filter, backwards, limit: 50 }), { events: 300 });
+    assert.deepEqual(counters, (backwards ? matching(filter).reverse() : matching(filter)).slice(0, 50));
+  }
+});
+
+test('globs that match most events scan the log once, and hardly use the index', async () => {
+  const filter = { globs: ['/**/orders/**', '/sessions/*/ended'] };
+  const { counters } = await cheaply(() => readWith(stream, { filter }), { blocks: 200, events: EVENTS });
+  assert.deepEqual(counters, matching(filter));
+});
+
+test('tails, conditions and erasures find rare events without a scan', async () => {
+  const expected = matching(REFUNDS);
+  assert.deepEqual((await cheaply(() => readWith(stream, { filter: REFUNDS, tail: true }))).counters, expected);
+  const guard = await cheaply(() => stream['conditions'].lookUp(compileConditions([REFUNDS])));
+  assert.equal(guard.brokenBy?.counter, expected.at(-1));
+  const counts = await cheaply(() => stream.eraser.count(compileErasureSelector({ filter: REFUNDS })));
+  assert.equal(counts.events, expected.length);
+});
+
+test("either a caller's filter or its permitted namespaces may be the rare part", async () => {
+  for (const [globs, permitted] of [
+    [[], REFUNDS.globs],
+    [['/orders/**'], ['/**/refunded']],
+    [['/**/refunded'], ['/orders/**']],
+  ]) {
+    const { filter } = filterFor({ globs }, scopeOf(permitted), undefined);
+    const found: number[] = [];
+    await cheaply(async () => {
+      for await (const { events } of scanLog({ group: stream.group, index: stream.index, slices: UNSLICED }, filter, [
+        1,
+        EVENTS,
+      ]))
+        found.push(...events.map(({ id }) => id.counter));
+    });
+    assert.deepEqual(found, matching(REFUNDS));
+  }
+});
+
+test('a consumer group counts its backlog, and a webhook delivers it, without a scan', async () => {
+  const group = {
+    action: 'create',
+    position: 0,
+    settings: { ...GROUP_SETTINGS, order: 'all', filter: REFUNDS },
+  } as const;
+  const stats = await cheaply(async () => {
+    await stream.consumers.change({ ...group, name: 'refunds' });
+    return await stream.consumers.count(stream.state.groups.get('refunds') ?? assert.fail(), 1000);
+  });
+  assert.equal(stats.backlog, 5);
+  const webhook = { ...WEBHOOK, incarnation: stream.group.incarnation };
+  await cheaply(async () => {
+    await stream.consumers.change({ ...group, name: 'hook', webhook });
+    while (posted.length < 5) await stream.group.state.reached(stream.group.state.appliedIndex + 1);
+  });
+  assert.deepEqual(posted, matching(REFUNDS));
+});
+
+async function untagged(terms: QueryTerms, limit = 10) {
+  const request = { query: compileQuery(terms), tagName: 'customer', afterCounter: 0, limit, slices: UNSLICED };
+  const { events, nextAfter } = await stream.untagged(request);
+  return [events.map(({ id }) => id.counter), nextAfter];
+}
+
+test('a search for events without a tag skips those that have it', async () => {
+  assert.deepEqual(await cheaply(() => untagged({ globs: ['/orders/*/placed'] }), { events: PER_RECORD }), [
+    [20_006],
+    undefined,
+  ]);
+  assert.deepEqual(await cheaply(() => untagged({ globs: ['/orders/*/ended'] })), [[], undefined]);
+  assert.deepEqual(await cheaply(() => untagged({ types: ['event'] }, 2), { events: PER_RECORD }), [[2, 3], 3]);
+});
+
+test('it also skips events that gained the tag later, even if they were linked twice', async () => {
+  const paid = { globs: ['/orders/*/paid'] };
+  const link = (counters: number[], tag: string) =>
+    finished(
+      cluster,
+      stream.tagger.add(counters.map((at) => ({ id: { counter: counter(at), actor: actorId(1) }, tags: [tag] }))),
+    );
+  const linked = matching(paid).filter((at) => at !== 12_002);
+  while (linked.length > 0) await link(linked.splice(0, 1000), 'customer:1');
+  await link([12_007, ...matching(REFUNDS).slice(2)], 'region:1');
+  await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  await readWith(stream, { filter: { tags: ['opens the index'] } });
+  assert.deepEqual(await cheaply(() => untagged(paid), { events: PER_RECORD }), [[12_002], undefined]);
+  assert.deepEqual((await cheaply(() => readWith(stream, { filter: REFUNDS }))).counters, matching(REFUNDS));
+});
