@@ -211,10 +211,11 @@ for (const [kind, dataBytes] of [
   test(`purging an event ${kind} costs about the same in an index of ten times the size`, async () => {
     const costs: number[][] = [];
     for (const count of [1000, 10_000]) {
+      // These names share no template key, so that even the small index has an event's postings in separate files.
       const event = (at: number): NewEvent =>
         at + 1 === ERASED
           ? { ...eventAt(at), tags: ['tenant', MARKER], data: Buffer.alloc(dataBytes) }
-          : { ...deposit(at), tags: ['tenant'] };
+          : { ...deposit(at), namespace: `${deposit(at).namespace}2`, tags: ['tenant'] };
       const { cluster, stream, files } = await filled(event, 8192, count);
       await cluster.advance(IDLE_MS);
       await stream.index.query(0, () => undefined);
