@@ -7,6 +7,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['throughput', () => import('./throughput.js')],
   ['postgres', () => import('./postgres/compare.js')],
   ['service', () => import('./service/compare.js')],
+  ['history', () => import('./history/compare.js')],
   ['groups', () => import('./groups.js')],
   ['erasure', () => import('./erasure.js')],
   ['routine-erasures', () => import('./routine-erasures.js')],

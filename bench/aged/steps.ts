@@ -8,9 +8,12 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import type * as Client from '../../src/client/index.js';
-import type { Cluster } from '../harness/cluster.js';
+import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.js';
+import { untilIdle } from '../harness/cpu-time.js';
 import { median } from '../harness/figures.js';
 import type { NodeProcess } from '../harness/node-process.js';
+import { postgresBin } from '../postgres/sides.js';
+import { levelScanUs, postgresBytesOf, SCAN_ROUNDS } from './baselines.js';
 import { indexPathOf, untilIndexed } from './index-wait.js';
 import { orderNamespace, type Shop } from './shop.js';
 import { buildProjection } from './store.js';
@@ -23,6 +26,7 @@ export interface Trial {
   readonly node: NodeProcess;
   readonly client: Client.FlotillaClient;
   readonly checkout: string;
+  readonly port: number;
   readonly seconds: number;
   /** Aborted when the step ends or exceeds its time limit. */
   readonly signal: AbortSignal;
@@ -34,7 +38,20 @@ export const MIB = 2 ** 20;
 const COMMANDS_PER_SECOND = 20;
 
 export const STEPS = {
-  disk: ({ measure, cluster, shop }) => measure('disk space', async () => diskSpaceOf(cluster.directory, shop)),
+  async disk({ measure, cluster, shop, port }) {
+    const bin = postgresBin([]);
+    const bytes = bin === '' ? undefined : await postgresBytesOf(shop, bin, port + SECOND_PORT_OFFSET);
+    await measure('disk space', async () => {
+      const figures = diskSpaceOf(cluster.directory, shop);
+      if (bytes === undefined) return figures;
+      const postgresBytesPerCommand = bytes / shop.commands;
+      return {
+        ...figures,
+        postgresBytesPerCommand,
+        timesPostgres: Number(figures['bytesPerCommand']) / postgresBytesPerCommand,
+      };
+    });
+  },
 
   async restart(trial) {
     await trial.node.stop('SIGKILL');
@@ -79,6 +96,24 @@ export const STEPS = {
     });
   },
 
+  async scan(trial) {
+    const { measure, cluster, client, node } = trial;
+    const levelUsPerRecord = await levelScanUs(join(cluster.directory, 'bare-level'));
+    await scrubbed(trial);
+    await untilIdle(node, 1);
+    const records = Number(/^flotilla_raft_commit_index\S*stream="default"\S* (\S+)/m.exec(await node.metrics())?.[1]);
+    await measure(`${SCAN_ROUNDS} reads of all events`, async () => {
+      const roundsUs: number[] = [];
+      while (roundsUs.length < SCAN_ROUNDS) {
+        const beforeUs = node.cpuTimeUs();
+        await counted(client.read());
+        roundsUs.push(node.cpuTimeUs() - beforeUs);
+      }
+      const usPerRecord = median(roundsUs) / records;
+      return { records, usPerRecord, levelUsPerRecord, timesLevel: usPerRecord / levelUsPerRecord };
+    });
+  },
+
   async projections({ measure, client }) {
     for (const [name, glob] of Object.entries({ refunds: '/orders/*/refunded', orders: '/orders/**' }))
       await measure(`a projection of ${name}`, async () => ({ events: await buildProjection(client, name, glob) }));
@@ -91,18 +126,9 @@ export const STEPS = {
       return { events: erasure.events };
     }),
 
-  async idle({ measure, node, seconds, signal }) {
-    await measure('the first scrub', async () => {
-      let [before, bytes] = [0, 0];
-      while (bytes === 0 || bytes > before) {
-        await sleep(2000, undefined, { signal });
-        [before, bytes] = [
-          bytes,
-          Number(/^flotilla_scrubbed_bytes_total\S* (\S+)/m.exec(await node.metrics())?.[1] ?? 0),
-        ];
-      }
-      return { scrubbedMiB: bytes / MIB };
-    });
+  async idle(trial) {
+    const { measure, seconds, signal } = trial;
+    await measure('the first scrub', () => scrubbed(trial));
     await measure('idle after the scrub', () => sleep(1000 * seconds, undefined, { signal }));
   },
 
@@ -136,6 +162,16 @@ export const STEPS = {
 async function start({ node, signal }: Trial): Promise<undefined> {
   signal.throwIfAborted();
   await node.restart(signal);
+}
+
+/** Waits for the end of the scrub that follows a start. */
+async function scrubbed({ node, signal }: Trial): Promise<Figures> {
+  let [before, bytes] = [0, 0];
+  while (bytes === 0 || bytes > before) {
+    await sleep(2000, undefined, { signal });
+    [before, bytes] = [bytes, Number(/^flotilla_scrubbed_bytes_total\S* (\S+)/m.exec(await node.metrics())?.[1] ?? 0)];
+  }
+  return { scrubbedMiB: bytes / MIB };
 }
 
 async function startWithoutIndex(trial: Trial): Promise<void> {

@@ -1,5 +1,6 @@
 /** Reads CPU times from /proc, so it needs Linux. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { sum } from './figures.js';
 
 const TICK_US = 10_000;
@@ -20,6 +21,23 @@ export function cpuTimeWithChildrenUs(pids: readonly number[]): number {
     }
   }
   return totalUs;
+}
+
+export function ownCpuTimeUs(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system;
+}
+
+const IDLE_SHARE = 0.1;
+const IDLE_PERIODS_MAX = 30;
+
+/** Waits until servers have used little CPU time for one period, but for at most 30 periods. */
+export async function untilIdle(servers: { cpuTimeUs(): number }, periodSeconds: number): Promise<void> {
+  for (let period = 0; period < IDLE_PERIODS_MAX; period++) {
+    const beforeUs = servers.cpuTimeUs();
+    await sleep(1000 * periodSeconds);
+    if (servers.cpuTimeUs() - beforeUs <= IDLE_SHARE * 1e6 * periodSeconds) return;
+  }
 }
 
 function statusOf(pid: number): { parent: number; timeUs: number } {

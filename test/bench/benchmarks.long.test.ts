@@ -124,6 +124,14 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert.match(uses(), /^client(( server){3}( bundle){5}){2}$/);
   },
 
+  async history() {
+    const line = 'history --rounds 1 --orders 10000 --batch 200 --seconds 0.001 --pause 0.05';
+    const rows = await rowsOf(line, { POSTGRES_BIN: programFolder() });
+    const events = [40_000, 40_000, 100, 1, 50, 50, 50, 40_000, 100, 40_000];
+    assert.deepEqual(column(rows, 'events'), [...events, ...events]);
+    assertFigures(rows, { ms: 20 });
+  },
+
   async groups() {
     const rows = await rowsOf('groups --events 500 --rounds 1 --warm-up-rounds 1');
     const round = [
@@ -181,10 +189,11 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
   async aged() {
     const options = `--seconds 0.1 --cache ${folder}/aged`;
-    const rows = await rowsOf(`aged --commands 300 ${options}`);
+    const rows = await rowsOf(`aged --commands 300 ${options}`, { POSTGRES_BIN: programFolder() });
     assert.deepEqual(column(rows, 'events'), [6, 5, 10, 50, 10, 294, 6]);
     assert.deepEqual(column(rows, 'failed'), [0, 0]);
-    assertFigures(rows, { wallMs: 21, peakMiB: 21, bytesPerCommand: 1, scrubbedMiB: 1, firstSuccessMs: 2 });
+    assertFigures(rows, { wallMs: 22, peakMiB: 22, bytesPerCommand: 1, scrubbedMiB: 1, firstSuccessMs: 2 });
+    assertFigures(rows, { timesPostgres: 1, records: 1, levelUsPerRecord: 1 });
     const compared = await rowsOf(`aged --commands 300,600 --steps restart ${options}`);
     const [small, large] = column(compared, 'cpuMs');
     const [growth] = column(compared, 'growth') as Row[];
