@@ -56,6 +56,8 @@ export const INDEX_LIMITS = {
   latestNamespaces: 256,
   /** The ids that a `latest` read keeps from one listing of the namespaces. */
   latestCounters: 128 * 1024,
-  /** The maximum number of cached table readers per node. Each serves point reads from one sealed segment. */
-  tableReaders: 256,
+  /** The maximum number of cached table readers per node. Each serves one sealed segment, with about 20 KiB. */
+  tableReaders: 1024,
+  /** Creating a table reader costs as much as a dozen reads, and it holds no file open. */
+  tableReaderIdleMs: 300_000,
 } as const;

@@ -132,7 +132,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       machines,
       tombstones: new Tombstones(disk, directory.groupsPath, directory.identity, expected),
       openDatabases: new OpenDatabaseCache(clock, fail, segmentBytes),
-      tableReaders: new OpenDatabaseCache(clock, fail, segmentBytes, LIMITS.tableReaders),
+      tableReaders: new OpenDatabaseCache(clock, fail, segmentBytes, LIMITS.tableReaders, LIMITS.tableReaderIdleMs),
       indexFiles: {
         disk,
         segmentBytes,

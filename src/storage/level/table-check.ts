@@ -116,13 +116,17 @@ export class CorruptTableError extends Error {}
 /** A table of up to this size is verified with one read instead of five. An idle stream has several such tables. */
 const PRELOADED_BYTES = 64 * 1024;
 
+interface OpenFile {
+  read(target: Buffer, offset: number, length: number, position: number): Promise<{ readonly bytesRead: number }>;
+}
+
 /** A table file with its expected size. */
 export class TableFile {
   readonly bytes: number;
-  private readonly handle: FileHandle;
+  private readonly handle: OpenFile;
   private preloaded: Buffer | undefined;
 
-  constructor(handle: FileHandle, bytes: number) {
+  constructor(handle: OpenFile, bytes: number) {
     this.handle = handle;
     this.bytes = bytes;
   }

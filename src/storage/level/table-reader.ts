@@ -1,4 +1,5 @@
-import { open } from 'node:fs/promises';
+import { closeSync, open, read } from 'node:fs';
+import { promisify } from 'node:util';
 import { firstWhere } from '../../base/index.js';
 import { type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
 import { openBlocks } from './adjacent-blocks.js';
@@ -87,12 +88,15 @@ class TableReader implements DatabaseReader {
   }
 }
 
-async function withTable<Result>(table: LiveTable, read: (file: TableFile) => Promise<Result>): Promise<Result> {
-  const handle = await open(table.path, 'r');
+const [openDescriptor, readDescriptor] = [promisify(open), promisify(read)];
+
+/** A FileHandle would cost more than a small read. Closing a file that was only read does not wait for the device. */
+async function withTable<Result>(table: LiveTable, use: (file: TableFile) => Promise<Result>): Promise<Result> {
+  const descriptor = await openDescriptor(table.path, 'r');
   try {
-    return await read(new TableFile(handle, table.bytes));
+    return await use(new TableFile({ read: (...range) => readDescriptor(descriptor, ...range) }, table.bytes));
   } finally {
-    await handle.close();
+    closeSync(descriptor);
   }
 }
 
