@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { finish } from '../../src/base/index.js';
 import { compileGlob, formatEventId, type NewEvent } from '../../src/event/index.js';
-import { eventsOf, openingStoredBatch, packBody, selectEvents, selectingEvents } from '../../src/wire/index.js';
+import {
+  eventsOf,
+  openingStoredBatch,
+  packBody,
+  selectByNamespaces,
+  selectEvents,
+  selectingEvents,
+} from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
 
@@ -30,6 +37,23 @@ describe('events of a stored batch', () => {
       ),
       { numRuns: 100 },
     );
+  });
+
+  test('namespaces alone select a batch only if all or none of its events match', () => {
+    const cases = [
+      [['/a', '/b'], 9, 12, 'all'],
+      [['/a', '/b'], 10, 12, undefined],
+      [['/a', '/b'], 9, 11, undefined],
+      [['/a', '/c/d'], 9, 12, undefined],
+      [['', '/a'], 9, 12, undefined],
+      [['', '/c/d'], 9, 12, 'none'],
+    ] as const;
+    const filter = { namespaces: compileGlob('/*') };
+    for (const [names, after, before, expected] of cases) {
+      const small = storedBatch(packBody(names.map(event)), { baseCounter: 10 });
+      assert.equal(selectByNamespaces(small, filter, after, before), expected);
+      assert.notEqual(selectByNamespaces(small, { ...filter, items: [] }, after, before), 'all');
+    }
   });
 
   test('selects events by glob and position', () => {

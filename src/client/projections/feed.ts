@@ -4,7 +4,7 @@ import type { ReadAttempt, Responses } from '../connection/read-transports.js';
 import { resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { steadyTail } from '../connection/steady-tail.js';
-import type { Event } from '../read/event.js';
+import { dataBytesOf, type Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { counterOf, positionBefore, type Status } from './projection-info.js';
 
@@ -138,7 +138,7 @@ export class ProjectionFeed {
   private take(end: string, limit: number): Batch {
     const events = this.events.splice(0, limit);
     const cut = this.events.length > 0 ? events.at(-1) : undefined;
-    for (const event of events) this.bytes -= event.data.byteLength;
+    for (const event of events) this.bytes -= dataBytesOf(event);
     if (cut === undefined) this.position = undefined;
     this.wakeReader?.();
     return { events, position: cut?.id ?? end };
@@ -149,7 +149,7 @@ export class ProjectionFeed {
     try {
       for await (const events of resumableRead(context, () => tail)) {
         for (const event of events) {
-          this.bytes += event.data.byteLength;
+          this.bytes += dataBytesOf(event);
           this.events.push(event);
         }
         if (tail.position !== tail.start) this.position = tail.position;

@@ -26,6 +26,8 @@ import { withJsonForm } from '../metadata.js';
 export interface EventSource {
   namespaceOf(position: number): string;
   dataOf(position: number): Uint8Array;
+  /** @internal */
+  dataLengthOf?(position: number): number;
   /** Decodes the data as UTF-8 without creating a view of it. */
   textOf?(position: number): string;
   parentOf(position: number): EventId | undefined;
@@ -172,6 +174,18 @@ export class Event {
   [Symbol.for('nodejs.util.inspect.custom')](): EventJson | NonDurableEventJson {
     return this.toJSON();
   }
+}
+
+/** Like `event.data.byteLength`, but creates no view and decompresses nothing. */
+export function dataBytesOf({ source, position }: Event): number {
+  return source.dataLengthOf?.(position) ?? source.dataOf(position).byteLength;
+}
+
+const NO_METADATA: ReadonlyMap<string, string> = new Map();
+
+/** A cheaper `event.metadata`, which must not reach the application. */
+export function plainMetadataOf({ source, position }: Event): ReadonlyMap<string, string> {
+  return source.metadataOf(position) ?? NO_METADATA;
 }
 
 /** A placeholder id for non-durable events. It never appears in output. */

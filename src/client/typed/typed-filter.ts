@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import type { Event } from '../read/event.js';
+import { type Event, plainMetadataOf } from '../read/event.js';
 import type { FilterOptions } from '../read/filter-options.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
@@ -61,6 +61,6 @@ export function knowledgeOf(events: EventCatalog, kinds: Selection<never>['kinds
   const selected = new Set(kinds);
   return (event) => {
     const kind = events.kindAt(event.namespace);
-    return kind !== undefined && selected.has(kind) && !kind.versions.isTooNew(event.metadata);
+    return kind !== undefined && selected.has(kind) && !kind.versions.isTooNew(plainMetadataOf(event));
   };
 }

@@ -6,6 +6,7 @@ import {
   LIMITS,
   present,
   readUint64,
+  uint32At,
   viewOf,
   type Work,
 } from '../../base/index.js';
@@ -80,7 +81,7 @@ export interface PackedBody {
 interface Columns {
   readonly namespaces: TextColumn;
   /** The data length if it is the same for all events. Otherwise each event's start offset, followed by the end. */
-  readonly lengths: number | Float64Array;
+  readonly lengths: number | readonly number[];
   readonly data: Buffer | DataBlocks;
   readonly parents: DataView | undefined;
   readonly types: TextColumn | undefined;
@@ -135,6 +136,15 @@ export class BodyReader {
     if (data instanceof DataBlocks) return data.read(offsetOf(lengths, position), this.dataLengthOf(position));
     // Three times as fast as `subarray`, which would dominate the cost of decoding.
     return new Uint8Array(data.buffer, data.byteOffset + offsetOf(lengths, position), this.dataLengthOf(position));
+  }
+
+  /** @internal Decodes the data as UTF-8, if possible without creating a view of it. */
+  textOf(position: number): string {
+    const { data, lengths } = this.columns;
+    if (!(data instanceof DataBlocks))
+      return data.toString(undefined, offsetOf(lengths, position), offsetOf(lengths, position + 1));
+    const { buffer, byteOffset, byteLength } = this.dataOf(position);
+    return Buffer.from(buffer, byteOffset, byteLength).toString();
   }
 
   parentOf(position: number): EventId | undefined {
@@ -232,15 +242,19 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const count = cursor.number('count');
   if (count < 1 || count > LIMITS.eventsPerBatch)
     throw malformed(`it has ${count} events; expected 1 to ${LIMITS.eventsPerBatch}`);
-  const namespaces = yield* readTexts(cursor, count, 'namespaces');
+  const namespaces = readOnlyText(cursor, 'namespaces') ?? (yield* readTexts(cursor, count, 'namespaces'));
   const lengths = readLengths(cursor, count);
   const column = cursor.binary('data');
   const data = isCompressed(body) ? openBlocks(body, column, offsetOf(lengths, count)) : column;
   if (data.byteLength !== offsetOf(lengths, count))
     throw malformed(`it has ${data.byteLength} bytes of data, but the lengths add up to ${offsetOf(lengths, count)}`);
   const parents = cursor.skipNil() ? undefined : readParents(cursor, count);
-  const types = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'types');
-  const contentTypes = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'content types');
+  const types = entersPair(cursor, 'types')
+    ? (readOnlyText(cursor, 'types') ?? (yield* readTexts(cursor, count, 'types')))
+    : undefined;
+  const contentTypes = entersPair(cursor, 'content types')
+    ? (readOnlyText(cursor, 'content types', 'application/json') ?? (yield* readTexts(cursor, count, 'content types')))
+    : undefined;
   const metadata = cursor.skipNil() ? undefined : yield* readMetadata(cursor, count);
   const isDated = hasOccurrences(body);
   const isTagged = isDated ? !cursor.nextIsNil() : hasTags(body);
@@ -328,6 +342,15 @@ function cursorAtNamespaces(body: Uint8Array): BodyCursor {
 /** The number of strings to read between yields. */
 const TEXTS_PER_YIELD = 256;
 
+/** Reads a column if it has one distinct text, as all columns of a single event have. That needs no generator. */
+function readOnlyText(cursor: BodyCursor, what: string, likely?: string): TextColumn | undefined {
+  if (!cursor.enterArrayOfOne()) return undefined;
+  const distinct = [cursor.text(what, likely)];
+  if (!cursor.skipNil()) throw malformed(`${what} has one distinct text and an index`);
+  return { distinct, index: undefined };
+}
+
+/** Reads a column with several distinct texts. */
 function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
   const length = cursor.array(what, count);
   if (length === 0) throw malformed(`${what} is empty`);
@@ -336,14 +359,14 @@ function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextC
     distinct.push(cursor.text(what));
     if (distinct.length % TEXTS_PER_YIELD === 0) yield;
   }
-  if (length > 1) return { distinct, index: readIndex(cursor, count, length, what) };
-  if (!cursor.skipNil()) throw malformed(`${what} has one distinct text and an index`);
-  return { distinct, index: undefined };
+  return { distinct, index: readIndex(cursor, count, length, what) };
 }
 
-function* readPair(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
+/** Reads the start of an optional column of texts. Returns false if the column is absent. */
+function entersPair(cursor: BodyCursor, what: string): boolean {
+  if (cursor.skipNil()) return false;
   if (cursor.array(what, 2) !== 2) throw malformed(`${what} is not a pair`);
-  return yield* readTexts(cursor, count, what);
+  return true;
 }
 
 function readIndex(cursor: BodyCursor, count: number, distinct: number, what: string): Uint8Array | Uint16Array {
@@ -373,12 +396,12 @@ function readUint16s(column: Uint8Array, count: number): Uint16Array {
 
 function readLengths(cursor: BodyCursor, count: number): Columns['lengths'] {
   if (!cursor.nextIsBinary()) return cursor.number('data lengths');
-  const view = viewOf(readColumn(cursor, count, 4, 'data lengths'));
-  // Use 64-bit floats, so that the lengths in a malicious column cannot overflow to the expected total.
-  const offsets = new Float64Array(count + 1);
-  let offset = 0;
-  for (let at = 0; at < count; at++) {
-    offset += view.getUint32(at * 4, true);
+  const column = readColumn(cursor, count, 4, 'data lengths');
+  // A typed array would cost more to allocate than a small batch takes to decode.
+  const offsets = new Array<number>(count + 1);
+  offsets[0] = 0;
+  for (let at = 0, offset = 0; at < count; at++) {
+    offset += uint32At(column, at * 4);
     offsets[at + 1] = offset;
   }
   return offsets;

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { type FlotillaError, invalidArgument } from '../../base/index.js';
 
 const NIL = 0xc0;
+const ARRAY_OF_ONE = 0x91;
 
 /**
  * Reads the five MessagePack types that a body uses: nil, unsigned integers, strings, binary and arrays. Each must be
@@ -26,6 +27,13 @@ export class BodyCursor {
   /** Skips the next value if it is nil, and returns whether it was. */
   skipNil(): boolean {
     if (this.bytes[this.at] !== NIL) return false;
+    this.at++;
+    return true;
+  }
+
+  /** Skips the next array header if the array has one element, and returns whether it has. */
+  enterArrayOfOne(): boolean {
+    if (this.bytes[this.at] !== ARRAY_OF_ONE) return false;
     this.at++;
     return true;
   }
@@ -58,15 +66,19 @@ export class BodyCursor {
     const length = this.skipText(what);
     const end = this.at;
     const start = end - length;
-    let same = likely?.length === length ? likely : undefined;
-    for (let at = start; at < end; at++) {
-      const byte = this.bytes[at] ?? 0;
-      if (same !== undefined && same.charCodeAt(at - start) !== byte) same = undefined;
-      if (byte < 0x80) continue;
-      if (!isUtf8(this.bytes.subarray(start, end))) throw malformed(`${what} is not UTF-8`);
-      return this.bytes.toString('utf8', start, end);
+    if (likely?.length === length && this.hasAscii(likely, start)) return likely;
+    const text = this.bytes.toString(undefined, start, end);
+    // Invalid bytes decode to U+FFFD, so other texts need no validation.
+    if (text.includes('\uFFFD') && !isUtf8(this.bytes.subarray(start, end))) throw malformed(`${what} is not UTF-8`);
+    return text;
+  }
+
+  private hasAscii(text: string, start: number): boolean {
+    for (let at = 0; at < text.length; at++) {
+      const unit = text.charCodeAt(at);
+      if (unit >= 0x80 || unit !== this.bytes[start + at]) return false;
     }
-    return same ?? this.bytes.toString('latin1', start, end);
+    return true;
   }
 
   /** Reads a binary value as a view, without copying it. */
