@@ -1,7 +1,7 @@
 /** Corrects the stored counts of namespaces for erased events that the index still holds. */
 import type { TimeSlices } from '../../async/index.js';
 import { actorId, type CounterSet, counter } from '../../base/index.js';
-import type { EventId } from '../../event/index.js';
+import { ERASED_NAMESPACE, type EventId } from '../../event/index.js';
 import type { NamespaceCount } from '../ports.js';
 import { namespaceKeyIn } from './id-pages.js';
 import { counterKey, KEY_KINDS } from './keys.js';
@@ -120,10 +120,12 @@ class HiddenNames {
   private readonly hidden: Hidden;
   /** The first hidden event that has not been looked up. */
   private next: number;
-  private readonly copied = new Map<string, Loss[]>();
-  /** The records with hidden events that have no copy. Id pages omit their names, so each namespace checks them. */
+  /** The records in which a namespace may have hidden events. */
+  private readonly named = new Map<string, number[]>();
+  /** The records whose pages do not name their hidden events, so that each namespace checks them. */
   private readonly unnamed: number[] = [];
-  private readonly checked = new Map<string, { readonly records: number; readonly losses: Loss[] }>();
+  /** The hidden events that a namespace has before a counter. */
+  private readonly checked = new Map<string, { readonly before: number; readonly losses: readonly Loss[] }>();
   private bytes = 0;
 
   private constructor(part: IndexPart, hidden: Hidden) {
@@ -153,14 +155,14 @@ class HiddenNames {
       if (!(await this.addNextPage(pages))) return undefined;
       if (slices.isDue) await slices.next();
     }
-    const uncopied = await this.uncopied(oldest.key, cursor, POSTINGS_PER_LOOKUP * lookups, slices);
-    return uncopied
-      ?.concat(this.copied.get(oldest.key) ?? [])
-      .reduce((sum, { index, count }) => (index >= oldest.index && index <= newest.index ? sum + count : sum), 0);
+    const known = this.checked.get(oldest.key);
+    const isKnown = known !== undefined && known.before > newest.last;
+    const losses = isKnown ? known.losses : await this.check(oldest.key, cursor, POSTINGS_PER_LOOKUP * lookups, slices);
+    return losses?.reduce((sum, { index, count }) => (index >= oldest.index && index <= newest.index ? sum + count : sum), 0);
   }
 
   private async addNextPage(cursor: KeyCursor): Promise<boolean> {
-    const { next, copied, unnamed } = this;
+    const { next, named, unnamed } = this;
     const { counters } = this.hidden;
     const pageKey = await cursor.seek(counterKey(KEY_KINDS.record, next));
     const page = pageKey?.charCodeAt(0) === KEY_KINDS.record && (await firstPosting(cursor, pageKey, WHOLE_LOG));
@@ -169,36 +171,37 @@ class HiddenNames {
     if (this.next !== next) return true;
     const { index, first, last } = page;
     for (let each = counters.firstFrom(Math.max(next, first)); each <= last; each = counters.firstFrom(each + 1)) {
-      const key = namespaceKeyIn(page, each);
-      if (key === undefined && unnamed.at(-1) === index) continue;
-      if (key === undefined) unnamed.push(index);
-      else if (copied.has(key)) copied.get(key)?.push({ index, count: 1 });
-      else copied.set(key, [{ index, count: 1 }]);
-      this.bytes += ENTRY_BYTES + (key?.length ?? 0);
+      // A page omits the name of an event without a copy. If its file was rebuilt, it has the name of the blank.
+      const key = namespaceKeyIn(page, each) ?? ERASED_NAMESPACE;
+      const records = key === ERASED_NAMESPACE ? unnamed : (named.get(key) ?? []);
+      if (records.at(-1) === index) continue;
+      if (records.push(index) === 1 && records !== unnamed) named.set(key, records);
+      this.bytes += ENTRY_BYTES + key.length;
     }
     this.next = counters.firstFrom(last + 1);
     return true;
   }
 
-  private async uncopied(
+  /** Only the postings are proof, because a rebuilt file lacks hidden events that the other files still have. */
+  private async check(
     key: string,
     cursor: KeyCursor,
     recordsMax: number,
     slices: TimeSlices,
   ): Promise<Loss[] | undefined> {
-    const records = this.unnamed.length;
-    const known = this.checked.get(key) ?? { records: 0, losses: [] };
-    if (known.records === records) return known.losses;
-    if (records - known.records > recordsMax) return undefined;
-    const losses = [...known.losses];
-    for (const index of this.unnamed.slice(known.records)) {
+    const { next: before, unnamed } = this;
+    const named = this.named.get(key) ?? [];
+    if (named.length + unnamed.length === 0) return [];
+    if (named.length + unnamed.length > recordsMax) return undefined;
+    const losses: Loss[] = [];
+    for (const index of new Set([...named, ...unnamed])) {
       const posting = await firstPosting(cursor, key, { from: index, to: index });
-      const count = posting?.form === FORMS.log ? hiddenIn(posting, this.hidden.counters) : 0;
+      const count = posting === undefined ? 0 : hiddenIn(posting, this.hidden.counters);
       if (count > 0) losses.push({ index, count });
       if (slices.isDue) await slices.next();
     }
-    this.bytes += key.length + ENTRY_BYTES * (1 + losses.length - known.losses.length);
-    if (this.bytes <= NAMES_BYTES_MAX) this.checked.set(key, { records, losses });
+    this.bytes += key.length + ENTRY_BYTES * (1 + losses.length);
+    if (this.bytes <= NAMES_BYTES_MAX) this.checked.set(key, { before, losses });
     return losses;
   }
 }
