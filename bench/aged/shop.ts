@@ -78,6 +78,11 @@ export class Shop {
     return this.ordinaryTags()[0] ?? 'customer:0';
   }
 
+  /** Another such customer. The one in between is erased. */
+  get secondSampleTag(): string {
+    return this.ordinaryTags()[2] ?? 'customer:0';
+  }
+
   private ordinaryTags(): string[] {
     const isOrdinary = (order: number): boolean => this.outcomeOf(order) === 'shipped' && !lacksAddress(order);
     const tags: string[] = [];

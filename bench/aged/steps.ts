@@ -55,7 +55,11 @@ export const STEPS = {
 
   async restart(trial) {
     await trial.node.stop('SIGKILL');
-    await trial.measure('restart', () => start(trial));
+    await trial.measure('restart until a command succeeds', async () => {
+      await start(trial);
+      await command({ ...trial, client: trial.cluster.connect() });
+      return undefined;
+    });
   },
 
   async commands(trial) {
@@ -119,16 +123,20 @@ export const STEPS = {
       await measure(`a projection of ${name}`, async () => ({ events: await buildProjection(client, name, glob) }));
   },
 
-  erase: ({ measure, client, shop }) =>
-    measure('purge one customer', async () => {
-      const erasure = await client.erase({ tags: [shop.sampleTag] });
-      await erasure.purged();
-      return { events: erasure.events };
-    }),
+  async erase(trial) {
+    const { measure, client, shop } = trial;
+    await scrubRound(trial);
+    for (const [which, tag] of Object.entries({ first: shop.sampleTag, second: shop.secondSampleTag }))
+      await measure(`the ${which} purge of one customer`, async () => {
+        const erasure = await client.erase({ tags: [tag] });
+        await erasure.purged();
+        return { events: erasure.events };
+      });
+  },
 
   async idle(trial) {
     const { measure, seconds, signal } = trial;
-    await measure('the first scrub', () => scrubbed(trial));
+    await measure('a round of the scrub', () => scrubRound(trial));
     await measure('idle after the scrub', () => sleep(1000 * seconds, undefined, { signal }));
   },
 
@@ -170,6 +178,17 @@ async function scrubbed({ node, signal }: Trial): Promise<Figures> {
   while (bytes === 0 || bytes > before) {
     await sleep(2000, undefined, { signal });
     [before, bytes] = [bytes, Number(/^flotilla_scrubbed_bytes_total\S* (\S+)/m.exec(await node.metrics())?.[1] ?? 0)];
+  }
+  return { scrubbedMiB: bytes / MIB };
+}
+
+/** Waits for the round that follows a start. */
+async function scrubRound({ node, signal }: Trial): Promise<Figures> {
+  let [before, bytes] = [0, 0];
+  while (bytes === 0 || bytes > before) {
+    await sleep(2000, undefined, { signal });
+    before = bytes;
+    bytes = Number(/^flotilla_scrubbed_bytes_total\S* (\S+)/m.exec(await node.metrics())?.[1] ?? 0);
   }
   return { scrubbedMiB: bytes / MIB };
 }
