@@ -8,8 +8,13 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import type * as Client from '../../src/client/index.js';
+<<<<<<< ours
 import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.js';
 import { untilIdle } from '../harness/cpu-time.js';
+=======
+import type * as Wire from '../../src/wire/index.js';
+import type { Cluster } from '../harness/cluster.js';
+>>>>>>> theirs
 import { median } from '../harness/figures.js';
 import type { NodeProcess } from '../harness/node-process.js';
 import { postgresBin } from '../postgres/sides.js';
@@ -199,8 +204,9 @@ async function startWithoutIndex(trial: Trial): Promise<void> {
   await start(trial);
 }
 
-export async function indexed({ cluster, client, node }: Trial): Promise<undefined> {
-  await untilIndexed(cluster.directory, client, () => node.metrics());
+export async function indexed({ cluster, client, node, checkout }: Trial): Promise<undefined> {
+  const wire: typeof Wire = await import(pathToFileURL(join(checkout, 'dist/src/wire/index.js')).href);
+  await untilIndexed(cluster.directory, client, () => node.metrics(), wire.SUPPORTED_VERSIONS.highest);
 }
 
 async function runCli({ checkout, signal }: Trial, ...args: string[]): Promise<undefined> {

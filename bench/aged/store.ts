@@ -81,9 +81,9 @@ export async function writeAgedStore(dataDir: string, options: AgedStoreOptions)
   await using store = await release.open({ dataDir, httpPort });
   const client = store.connect({ timeoutMs: CALL_TIMEOUT_MS });
   const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
-  await untilIndexed(dataDir, client, metrics);
+  await untilIndexed(dataDir, client, metrics, release.clusterVersion);
   await addRareRecords(client, shop, release);
-  await untilIndexed(dataDir, client, metrics);
+  await untilIndexed(dataDir, client, metrics, release.clusterVersion);
 }
 
 async function releaseOf({ writtenBy, segmentBytes = defaultSegmentBytes() }: AgedStoreOptions): Promise<Release> {

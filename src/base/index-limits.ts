@@ -19,7 +19,7 @@ export const INDEX_LIMITS = {
   /** The share of the main thread that converting an index may use while its stream serves requests. */
   indexConversionShare: 1 / 3,
   /** The uncompressed size at which a file of a run ends. A purge and a repair replace whole files. */
-  indexFileBytes: 6 * MiB,
+  indexFileBytes: 4 * MiB,
   /** The index files that a node keeps open. */
   indexOpenFiles: 128,
   /** Background indexing starts when this many bytes of a log are not indexed. */
