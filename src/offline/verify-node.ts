@@ -113,7 +113,7 @@ async function verifyIndex({ path, segments = [] }: GroupView): Promise<string[]
   const [first] = segments.flatMap(({ header, isFirst }) => (isFirst ? (contentOf(header) ?? []) : []));
   if (first === undefined) return [];
   const directory = join(path, 'index');
-  const index = { incarnation: first.incarnation, removedThrough: () => first.before.index };
+  const index = { removedThrough: () => first.before.index };
   const fault = await findIndexFault(new UncachedIndexReader(directory), index);
   if (fault === undefined) return [];
   return [`the index in ${directory} is corrupt (${fault.message}); no events are lost, and the node rebuilds it`];

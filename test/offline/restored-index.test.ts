@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.js';
-import { EventIndex, IndexFault } from '../../src/stream/event-index/index.js';
+import { EventIndex, IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
 import { IndexTree } from '../../src/stream/event-index/index-tree.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 
@@ -69,7 +69,10 @@ test(
     const indexedByNode = await fill(cluster, context);
     const node = await cluster.leader();
     await Promise.all(cluster.nodes.map((each) => each.kill('SIGTERM')));
+    const add = context.mock.method(IndexWriter.prototype, 'add');
     await recoverSurvivor({ dataDir: cluster.dataDir, actor: node.actor });
+    assert.ok(add.mock.calls.flatMap((call) => call.arguments[0]).length < ORDERS, 'the stored runs are kept');
+    EventIndex.prototype.adding.mock.resetCalls();
     node.start();
     await cluster.ready();
     assert.equal(await indexedByNode(cluster.client({ hosts: [node.address] })), 0);

@@ -14,12 +14,9 @@ export interface BudgetUser {
   tick(): void;
 }
 
-/** Whether the active memory table must be flushed. The limit on log bytes caps the reindexing work after a restart. */
-export function isTableFull(
-  { active }: { readonly active: { readonly memoryBytes: number; readonly logBytes: number } },
-  { segmentBytes }: { readonly segmentBytes: number },
-): boolean {
-  return Math.max(active.memoryBytes, active.logBytes) >= Math.min(LIMITS.indexTableBytes, 2 * segmentBytes);
+/** A memory table is flushed when it uses this much memory, or covers this much of the log. */
+export function tableBytesOf({ segmentBytes }: { readonly segmentBytes: number }): number {
+  return Math.min(LIMITS.indexTableBytes, 2 * segmentBytes);
 }
 
 /** The memory and CPU time that the indexes of all streams on a node share. */

@@ -5,7 +5,7 @@ import type { Clock, CurrentRedaction, GroupLog, Timer } from '../../raft-group/
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CountedLog } from '../added-tags/events-at.js';
 import { LinkReader } from '../added-tags/link-reader.js';
-import type { BudgetUser, IndexBudget } from './budget.js';
+import { type BudgetUser, type IndexBudget, tableBytesOf } from './budget.js';
 import { BuildProgress } from './build-progress.js';
 import { IndexFault, type IndexFolder, type IndexReader, type Purge } from './folder.js';
 import { findIndexFault } from './index-check.js';
@@ -419,7 +419,6 @@ export class EventIndex implements BudgetUser {
     const { log, discards } = this;
     if (this.isStopped || this.tasks.has('discard')) return undefined;
     const fault = await findIndexFault(files, {
-      incarnation: log.incarnation,
       removedThrough: () => log.begin.index,
       used: () => this.tree?.fileNames,
     });
@@ -458,7 +457,7 @@ export class EventIndex implements BudgetUser {
   }
 
   private get tableBytes(): number {
-    return Math.min(LIMITS.indexTableBytes, 2 * this.options.stored.indexFolder.segmentBytes);
+    return tableBytesOf(this.options.stored.indexFolder);
   }
 
   /** Replaces a table that was started before the cluster allowed format 3. A small one is cheapest to index again. */
@@ -573,9 +572,10 @@ export class EventIndex implements BudgetUser {
       const hidden = log.redaction();
       return Math.max(purgedThrough(), this.purgingThrough, hidden instanceof Promise ? 0 : (hidden?.through ?? 0));
     };
+    const descendsFrom = (other: string): boolean => log.state.machine.ancestry.descendsFrom(other);
     const tree = await IndexTree.load(
       { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
-      { begin, contains, purgedThrough: purgedThrough() },
+      { begin, contains, descendsFrom, purgedThrough: purgedThrough() },
     );
     if (this.isStopped) return;
     this.tree = tree;

@@ -2,7 +2,6 @@ import { IndexFault, type IndexReader } from './folder.js';
 import { compareRuns, isRunName, Run } from './run.js';
 
 export interface CheckedIndex {
-  readonly incarnation: string;
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: () => number;
   /** The names of all files that an open index uses. If absent, the check uses the runs that opening the index would keep. */
@@ -31,7 +30,7 @@ export async function findIndexFault(files: IndexReader, index: CheckedIndex): P
   let covered: number | undefined;
   for (const run of runs.sort(compareRuns)) {
     const continues = covered === undefined ? run.after <= index.removedThrough() : run.after === covered;
-    if (run.isStaged || run.incarnation !== index.incarnation || (known === undefined && !continues)) continue;
+    if (run.isStaged || (known === undefined && !continues)) continue;
     covered = run.tail.index;
     const fault = await faultIn(run.name, () => run.verify());
     if (fault !== undefined) return fault;

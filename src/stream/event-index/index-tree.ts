@@ -29,6 +29,8 @@ export interface LogHistory {
   readonly begin: LogTail;
   /** The log index of the last erasure that has been purged. A run from before that purge is stale. */
   readonly purgedThrough: number;
+  /** Whether the log had this incarnation before a recovery, which keeps its records and so its runs. */
+  descendsFrom?(incarnation: string): boolean;
   /** Whether the log contains this record, with the same history before it. */
   contains(tail: LogTail): Promise<boolean>;
 }
@@ -76,12 +78,16 @@ export class IndexTree {
   }
 
   /** Opens the runs that cover the log from its start and the staged runs, and deletes all other files. */
-  static async load(options: TreeOptions, { begin, purgedThrough, contains }: LogHistory): Promise<IndexTree> {
+  static async load(
+    options: TreeOptions,
+    { begin, purgedThrough, contains, descendsFrom }: LogHistory,
+  ): Promise<IndexTree> {
     const store = new RunStore(options.folder, options.budget.blocks);
     const stored = await store.load(async (found) => {
       const kept: Run[] = [];
       for (const run of found) {
-        if (run.incarnation !== options.incarnation || run.tail.index <= begin.index) continue;
+        const isOwn = run.incarnation === options.incarnation || descendsFrom?.(run.incarnation) === true;
+        if (!isOwn || run.tail.index <= begin.index) continue;
         const end = kept.findLast(({ isStaged }) => isStaged === run.isStaged)?.tail.index;
         const continues = end === undefined ? run.after <= begin.index : run.after === end;
         const fits = run.isStaged ? run.after >= (end ?? 0) : continues;

@@ -1,8 +1,9 @@
 import { runSliced } from '../../async/index.js';
 import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { type Ancestry, StreamMachine } from '../../machine/stream/index.js';
 import { type GroupLog, systemClock } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail } from '../../wire/index.js';
-import { IndexBudget, isTableFull } from './budget.js';
+import { IndexBudget, tableBytesOf } from './budget.js';
 import { IndexFault, type IndexFolder } from './folder.js';
 import { IndexTree } from './index-tree.js';
 import { type LinkedEvents, readLinked } from './link-keys.js';
@@ -46,7 +47,7 @@ export class IndexWriter {
           linked = await this.linkedBy(first);
         }
         at = await runSliced(this.budget.slices, this.adding(tree, records, at, linked));
-        if (isTableFull(tree, this.log.indexFolder)) await this.flush(tree);
+        if (this.isFull(tree)) await this.flush(tree);
       }
     });
   }
@@ -88,13 +89,18 @@ export class IndexWriter {
 
   private load(): Promise<IndexTree> {
     const { log, budget, begin, format } = this;
-    const { incarnation, tail: last } = log.recovered;
+    const { incarnation, tail: last, state } = log.recovered;
     const purgedThrough = log.purge?.through ?? 0;
     const contains = async (tail: LogTail): Promise<boolean> =>
       tail.index <= last.index && isSamePosition(tail, (await log.read(tail.index, tail.index, 1))[0]);
+    let ancestry: Ancestry | undefined;
+    const descendsFrom = (other: string): boolean => {
+      ancestry ??= StreamMachine.decode(state).ancestry;
+      return ancestry.descendsFrom(other);
+    };
     return IndexTree.load(
       { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough, format: () => format },
-      { begin, contains, purgedThrough },
+      { begin, contains, descendsFrom, purgedThrough },
     );
   }
 
@@ -108,13 +114,13 @@ export class IndexWriter {
   private *adding(tree: IndexTree, records: readonly LogRecord[], from: number, linked?: LinkedEvents[]): Work<number> {
     for (let at = from; ; at++) {
       const record = records[at];
-      if (
-        record === undefined ||
-        (at > from && (record.kind === 'tag-links' || isTableFull(tree, this.log.indexFolder)))
-      )
-        return at;
+      if (record === undefined || (at > from && (record.kind === 'tag-links' || this.isFull(tree)))) return at;
       yield* tree.active.adding(record, at === from ? linked : undefined);
     }
+  }
+
+  private isFull({ active }: IndexTree): boolean {
+    return Math.max(active.memoryBytes, active.logBytes) >= tableBytesOf(this.log.indexFolder);
   }
 
   private async flush(tree: IndexTree): Promise<void> {
