@@ -11,6 +11,8 @@ export interface Waiter {
    * `forward`, it does not wait at all if another node can serve it.
    */
   readonly patience?: 'briefly' | 'forward' | undefined;
+  /** @internal Frees reserved memory, which the work must reserve again after the wait. */
+  unreserve?(): void;
 }
 
 /** Cooperative time slicing, which limits the share of the event loop that reads can use. */
@@ -40,9 +42,9 @@ export class TimeSlicer implements TimeSlices {
   /** When a waiting reader last resumed. */
   private sliceSinceMs = 0;
 
-  constructor(clock: Pick<EventLoop, 'nowMs' | 'soon'> = systemLoop) {
+  constructor(clock: Pick<EventLoop, 'nowMs' | 'soon'> = systemLoop, budgetMs = ITERATION_BUDGET_MS) {
     this.clock = clock;
-    this.budget = new IterationBudget(ITERATION_BUDGET_MS, clock);
+    this.budget = new IterationBudget(budgetMs, clock);
   }
 
   get isDue(): boolean {

@@ -8,16 +8,22 @@ interface Waiter {
 
 /**
  * A weighted semaphore for a shared resource, such as memory. When it is exhausted, callers are served in FIFO order
- * and rejected after a timeout.
+ * and by default rejected after a timeout.
  */
 export class WeightedSemaphore {
   private readonly refusal: string;
   /** In arrival order. */
   private readonly waiting = new Set<Waiter>();
+  private readonly timesOut: boolean;
   private left: number;
 
   /** `refusal` is the error message for callers that time out or find the queue full. */
-  constructor({ amount, refusal }: { readonly amount: number; readonly refusal: string }) {
+  constructor({
+    amount,
+    refusal,
+    timesOut = true,
+  }: { readonly amount: number; readonly refusal: string; readonly timesOut?: boolean }) {
+    this.timesOut = timesOut;
     this.left = amount;
     this.refusal = refusal;
   }
@@ -54,6 +60,11 @@ export class WeightedSemaphore {
     return this.left > 0 && this.waiting.size === 0;
   }
 
+  /** @internal */
+  get waiters(): number {
+    return this.waiting.size;
+  }
+
   get isExhausted(): boolean {
     return this.left <= 0;
   }
@@ -75,7 +86,7 @@ export class WeightedSemaphore {
       const waiter: Waiter = { amount, end };
       const refuse = (): void => end(new FlotillaError('TOO_MANY_REQUESTS', this.refusal));
       const onAbort = (): void => end(callerGone());
-      const timer = setTimeout(refuse, LIMITS.readWaitMs);
+      const timer = this.timesOut ? setTimeout(refuse, LIMITS.readWaitMs) : undefined;
       signal?.addEventListener('abort', onAbort, { once: true });
       this.waiting.add(waiter);
       if (signal?.aborted === true) onAbort();

@@ -202,6 +202,10 @@ export const LIMITS = {
   readWaitMs: 10_000,
   /** Log records that a node holds in memory for reads in progress. */
   readRecordsBytes: 48 * MiB,
+  /** The part of `readRecordsBytes` that long reads may use, so that short ones do not wait behind them. */
+  scanRecordsBytes: 32 * MiB,
+  /** The memory of a parsed record or event, in addition to its bytes. */
+  parsedOverheadBytes: 1024,
   /** A read reserves this much of `readRecordsBytes` until it knows the records' size, which limits concurrency. */
   readReservationBytes: 8 * MiB,
   /** A reader that consumes nothing for this long releases its records and reads them again later. */

@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlicer } from '../async/index.js';
+import { runSliced, Semaphore, type TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
 import {
   type AppendCondition,
@@ -36,6 +36,9 @@ const UNUSED_RECORDS = 65_536;
  */
 const RECENT_EVENTS = { keyed: 8192, matched: 128 };
 
+/** A backward scan starts with a few records, and doubles their number with each step. */
+const SHORT_STEPS = 3;
+
 /** Batches up to this size are inspected synchronously, which takes a few milliseconds at most. */
 const SMALL_BATCH = { events: 2048, taggedEvents: 256, bytes: 512 * 1024 };
 
@@ -54,6 +57,8 @@ export interface ConditionLookupOptions {
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
   private readonly slices: TimeSlicer;
+  /** A long search holds a step's records, and no reader's budget covers it. */
+  private readonly longSearches = new Semaphore(2);
   private lastUsedIndex = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConditionLookupOptions) {
@@ -178,12 +183,15 @@ export class ConditionLookup {
     const withAddedTags = condition.items?.some(({ tags }) => tags.length > 0);
     const options = { backwards: true, afterCounter, limit: 1, slices, withAddedTags, waiter: FORWARDABLE };
     const search = new Search(index, condition, options);
-    for (let to = through; to >= from; ) {
+    const step = async (to: LogIndex): Promise<[LogIndex, Pick<Event, 'id' | 'namespace'> | undefined]> => {
       const found = await search.next(from, to);
-      const event = await runSliced(slices, newestIn(found, condition));
+      return [found.through, await runSliced(slices, newestIn(found, condition))];
+    };
+    for (let to = through, steps = 0; to >= from; steps++) {
+      const [reached, event] = await (steps < SHORT_STEPS ? step(to) : this.longSearches.run(() => step(to)));
       if (event !== undefined && event.id.counter > afterCounter)
         return { namespace: event.namespace, counter: event.id.counter, actor: event.id.actor, index: to };
-      to = logIndex(found.through - 1);
+      to = logIndex(reached - 1);
     }
     return undefined;
   }

@@ -1,7 +1,7 @@
 import { runSliced } from '../../async/index.js';
 import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
 import type { Event, StoredBatch } from '../../event/index.js';
-import { type LogMatches, type Search, type Stream, selected } from '../../stream/index.js';
+import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.js';
 import {
   batchesOf,
   type EncodedEvents,
@@ -52,7 +52,7 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
     return { ...range, first: logIndex(Math.max(range.first, end + 1)), afterCounter };
   }
   if (plan.last === Number.POSITIVE_INFINITY || plan.latest !== undefined) return range;
-  return await reader.step(() => lastOf(stream, range, plan, reader));
+  return await lastOf(stream, range, plan, reader);
 }
 
 /**
@@ -78,6 +78,15 @@ export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection>
   return selectingEvents(batch, range.filter, range.afterCounter, range.beforeCounter);
 }
 
+/** A read with a limit up to this may well end with its first step. */
+const PAGE_EVENTS = 1000;
+
+/** Whether a read is expected to pass over a long part of the log. */
+export function isScan({ index }: Stream, plan: ReadPlan, { first, last }: ReadRange): boolean {
+  if (index.isShort({ from: first, to: last })) return false;
+  return plan.hasWhere || (Math.min(plan.limit, plan.last) > PAGE_EVENTS && !needsIndex(plan.filter));
+}
+
 /** Narrows a range to its last `plan.last` events. */
 async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
   const search = stream.search(range.filter, { backwards: true, limit: plan.last, slices: reader });
@@ -90,8 +99,8 @@ async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: 
   const threaded = plan.hasWhere
     ? new ThreadedScan(plan, reader, { backwards: true, format: 'gathered', incarnation: '', onChunk })
     : undefined;
-  for (let { last } = range; ; ) {
-    reader.requireConnected();
+  let { last } = range;
+  const step = async (): Promise<ReadRange | undefined> => {
     const found = await stepBack(stream, search, range.first, last);
     if (found === undefined) return range;
     const rest = threaded?.accepts(range, found, missing) ? await threaded.run(range, found, missing) : range;
@@ -101,6 +110,14 @@ async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: 
       return { ...range, first: found.through, afterCounter: Math.max(first, stream.first.firstCounter) - 1 };
     missing -= counters.length;
     last = logIndex(found.through - 1);
+    return undefined;
+  };
+  if (isScan(stream, plan, range)) reader.expectScan();
+  for (;;) {
+    reader.requireConnected();
+    if (reader.isCrowded) search.forget();
+    const narrowed = await reader.step(step);
+    if (narrowed !== undefined) return narrowed;
   }
 }
 

@@ -1,6 +1,7 @@
 import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ScanResult, ScanTask } from '../../wire/index.js';
+import type { LogMatches } from '../../stream/index.js';
+import { plainSizeOf, type ScanResult, type ScanTask } from '../../wire/index.js';
 
 /** Worker threads that filter and encode events. */
 export interface ScanThreads {
@@ -10,9 +11,29 @@ export interface ScanThreads {
   scan(task: ScanTask): Promise<ScanResult | undefined>;
 }
 
-/** The resources that all reads on a node share: CPU time slices, memory and worker threads. */
+/** A command takes several event loop iterations, and scans prolong each by this time. */
+const SCAN_ITERATION_MS = 4;
+/** A read becomes a scan after this many reservations. */
+const SHORT_RESERVATIONS = 4;
+/** After this many time slices, a read that reserves nothing also shares the scans' CPU time. */
+const SHORT_SLICES = 16;
+/** If this many scans wait for memory, further ones first free what they keep between steps. */
+const CROWDED_SCANS = 8;
+
+/**
+ * The resources that all reads on a node share: CPU time slices, memory and worker threads. Scans take turns in
+ * separate queues, so their number does not affect short reads, such as the load of a command.
+ */
 export class ReadResources {
   readonly slices = new TimeSlicer();
+  /** @internal */
+  readonly scanSlices = new TimeSlicer(undefined, SCAN_ITERATION_MS);
+  /** @internal A scan takes from this before `records`. It has no timeout, which would discard the work done so far. */
+  readonly scanRecords = new WeightedSemaphore({
+    amount: LIMITS.scanRecordsBytes,
+    refusal: 'too many scans are queued on this node; try again or use another node',
+    timesOut: false,
+  });
   /** The memory budget for log records, in bytes. */
   readonly records: WeightedSemaphore;
   /** Slots for concurrent namespace listings and traces. */
@@ -71,6 +92,10 @@ export class Reader implements TimeSlices {
   /** This reader's share of the memory budget for records. */
   private heldBytes = 0;
   private mayReserve = false;
+  /** The part of `heldBytes` that also counts against the scans' budget: all of it or none. */
+  private scanBytes = 0;
+  private reservations = 0;
+  private usedSlices = 0;
 
   constructor(readResources: ReadResources, signal: AbortSignal) {
     this.readResources = readResources;
@@ -81,12 +106,39 @@ export class Reader implements TimeSlices {
     return this.readResources.threads;
   }
 
+  private get isScan(): boolean {
+    return this.reservations >= SHORT_RESERVATIONS;
+  }
+
+  private get slices(): TimeSlicer {
+    const isLong = this.isScan || this.heldBytes > 0 || this.usedSlices > SHORT_SLICES;
+    return isLong ? this.readResources.scanSlices : this.readResources.slices;
+  }
+
+  /** @internal Whether the next step will wait behind many others. */
+  get isCrowded(): boolean {
+    const { scanRecords, records } = this.readResources;
+    return (this.isScan ? scanRecords : records).waiters >= CROWDED_SCANS;
+  }
+
+  /** @internal Declares that the read will pass over much of the log. Otherwise it becomes a scan by doing so. */
+  expectScan(): void {
+    this.reservations = SHORT_RESERVATIONS;
+  }
+
+  /** @internal Declares that a tail has reached the end of the log, so that it counts as a short read again. */
+  caughtUp(): void {
+    this.reservations = 0;
+    this.usedSlices = 0;
+  }
+
   get isDue(): boolean {
-    return this.readResources.slices.isDue;
+    return this.slices.isDue;
   }
 
   async next(): Promise<void> {
-    await this.readResources.slices.next();
+    this.usedSlices++;
+    await this.slices.next();
     this.requireConnected();
   }
 
@@ -117,6 +169,7 @@ export class Reader implements TimeSlices {
   async step<Result>(read: () => Promise<Result>): Promise<Result> {
     this.mayReserve = true;
     try {
+      if (this.isScan) await this.reserve();
       return await read();
     } finally {
       this.mayReserve = false;
@@ -128,10 +181,27 @@ export class Reader implements TimeSlices {
   reserve(): Promise<void> | undefined {
     if (!this.mayReserve) return undefined;
     this.mayReserve = false;
+    const { isScan } = this;
+    this.reservations++;
+    if (!isScan) return this.reserveRecords();
+    const admitted = (): Promise<void> | undefined => {
+      this.scanBytes += LIMITS.readReservationBytes;
+      return this.reserveRecords();
+    };
+    return this.readResources.scanRecords.take(LIMITS.readReservationBytes, this.signal)?.then(admitted) ?? admitted();
+  }
+
+  private reserveRecords(): Promise<void> | undefined {
     const taken = (): undefined => {
       this.heldBytes += LIMITS.readReservationBytes;
     };
     return this.readResources.records.take(LIMITS.readReservationBytes, this.signal)?.then(taken) ?? taken();
+  }
+
+  /** @internal */
+  unreserve(): void {
+    this.mayReserve ||= this.heldBytes > 0;
+    this.hold(0);
   }
 
   /** Runs a listing of namespaces. A node runs only a few at a time. */
@@ -146,8 +216,21 @@ export class Reader implements TimeSlices {
 
   /** Adjusts the reservation to the actual size of the records. */
   hold(bytes: number): void {
-    if (bytes > this.heldBytes) this.readResources.records.takeMore(bytes - this.heldBytes);
-    else if (bytes < this.heldBytes) this.readResources.records.release(this.heldBytes - bytes);
+    resize(this.readResources.records, this.heldBytes, bytes);
     this.heldBytes = bytes;
+    if (this.scanBytes === 0) return;
+    resize(this.readResources.scanRecords, this.scanBytes, bytes);
+    this.scanBytes = bytes;
   }
+}
+
+function resize(budget: WeightedSemaphore, from: number, to: number): void {
+  if (to > from) budget.takeMore(to - from);
+  else if (to < from) budget.release(from - to);
+}
+
+/** The memory that the result of a step takes. */
+export function memoryOf(found: LogMatches): number {
+  if (found.kind === 'events') return found.bytes + found.events.length * LIMITS.parsedOverheadBytes;
+  return found.records.reduce((sum, record) => sum + plainSizeOf(record) + LIMITS.parsedOverheadBytes, 0);
 }

@@ -67,6 +67,7 @@ export class ReadSession {
       this.early = undefined;
       await sending;
     }
+    if (plan.tail && stream.index.isBuilding) await this.awaitIndex(range);
     try {
       // This function must not await the rows itself, because it would retain them while the reader is stalled.
       if (this.mayBeShort) await this.load(range).then((rows) => this.sendRows(range, rows));
@@ -83,7 +84,7 @@ export class ReadSession {
     const { index } = stream;
     if (index.isShort({ from: first, to: last }) || (plan.latest === undefined && !needsIndex(plan.filter))) return;
     await index.admit(reader, last)?.catch((error: unknown) => {
-      // A tail that no other node can serve starts anyway, and its first step waits.
+      // A tail that no other node can serve starts anyway, and waits after its first response.
       if (!(plan.tail && error instanceof IndexNotReady && error.forwardTo === undefined)) throw error;
     });
   }

@@ -3,13 +3,13 @@ import { advanced, FlotillaError, finish, type LogIndex, logIndex } from '../../
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
-import { type LogRecord, plainSizeOf, selectByNamespaces } from '../../wire/index.js';
+import { type LogRecord, selectByNamespaces } from '../../wire/index.js';
 import type { LatestEvents } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
 import { keptFrom, lastCounterAt } from './read-position.js';
-import { batchesIn, eventsIn, selecting, stepBack } from './read-range.js';
+import { batchesIn, eventsIn, isScan, selecting, stepBack } from './read-range.js';
 import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
-import type { Reader } from './read-resources.js';
+import { memoryOf, type Reader } from './read-resources.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
 import { ThreadedScan } from './threaded-scan.js';
 
@@ -60,6 +60,7 @@ export class StepwiseRead {
   }
 
   async run(range: ReadRange, latest: LatestEvents | undefined): Promise<void> {
+    if (isScan(this.stream, this.plan, range)) this.reader.expectScan();
     try {
       await this.send(range, latest);
     } catch (error) {
@@ -144,6 +145,7 @@ export class StepwiseRead {
    * reader stalls, releases the records, waits for the reader and returns the index to resume from.
    */
   private async untilStalled(step: () => Promise<LogIndex>): Promise<LogIndex> {
+    if (this.reader.isCrowded) this.matching.forget();
     try {
       return await this.reader.step(async () => {
         const next = await step();
@@ -219,6 +221,7 @@ export class StepwiseRead {
       }
       if (listener !== undefined) await this.listen(listener, stored);
       await stored;
+      reader.caughtUp();
       const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
       if (!this.chunks.isDone) next = advanced(next, behind, 'a tail');
     }
@@ -287,12 +290,11 @@ export class StepwiseRead {
 
   private async sendInline(range: ReadRange, found: LogMatches): Promise<void> {
     const { backwards } = this.plan;
+    this.reader.hold(memoryOf(found));
     if (found.kind === 'events') {
-      this.reader.hold(found.bytes);
       const events = await runSliced(this.reader, eventsIn(range, found));
       return await this.chunks.addSingly(backwards ? events.reverse() : events, true);
     }
-    this.reader.hold(found.records.reduce((sum, record) => sum + plainSizeOf(record), 0));
     await this.sendRecords(range, backwards ? found.records.toReversed() : found.records);
   }
 

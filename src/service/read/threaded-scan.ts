@@ -12,7 +12,7 @@ import {
   transferable,
 } from '../../wire/index.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
-import type { Reader } from './read-resources.js';
+import { memoryOf, type Reader } from './read-resources.js';
 
 type ScanOptions = Pick<ScanTask, 'backwards' | 'format' | 'incarnation'> & {
   readonly onChunk: (chunk: EncodedEvents) => Promise<void> | undefined;
@@ -63,7 +63,7 @@ export class ThreadedScan {
     const common = { filterKey: this.plan.filterKey(), ...options };
     const inputKind = found.kind === 'events' ? 'gathered' : 'batches';
     let input = inputOf(range, found);
-    const heldBytes = bytesOf(found) + input.byteLength;
+    const heldBytes = memoryOf(found) + input.byteLength;
     for (let rest = range, missing = limit; ; ) {
       const { afterCounter, beforeCounter } = rest;
       reader.hold(heldBytes);
@@ -90,10 +90,6 @@ function recordsIn({ isSince, isBehind }: ReadRange, records: readonly LogRecord
 function inputOf(range: ReadRange, found: LogMatches): ScanTask['input'] {
   if (found.kind === 'events') return transferable(packGathered(found.events));
   return transferable(Buffer.concat(recordsIn(range, found.records).map(({ payload }) => payload)));
-}
-
-function bytesOf(found: LogMatches): number {
-  return found.kind === 'events' ? found.bytes : sum(found.records, plainSizeOf);
 }
 
 /**

@@ -68,6 +68,7 @@ export class IndexWaits {
       // Other waiters are limited by the number of consumer groups, projections and open reads.
       if (waiter.patience !== undefined && this.waits.size >= LIMITS.indexWaiters)
         throw new IndexNotReady(this.index.progress, { retryAfterMs: LIMITS.indexTickMs });
+      waiter.unreserve?.();
       this.waits.add(wait);
       this.schedule();
     });
