@@ -1,25 +1,14 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { FlotillaError, LIMITS, logIndex, type Work } from '../../base/index.js';
-import { ERASED_NAMESPACE, type Event, matchesItems, type Query } from '../../event/index.js';
+import type { TimeSlices } from '../../async/index.js';
+import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
 import { type LinkDirectory, type LinkHeader, linkHeaderOf } from '../../machine/stream/index.js';
-import {
-  batchesOf,
-  eventIn,
-  type LogRecord,
-  type LogTail,
-  openingStoredBatch,
-  queriedFieldsOf,
-} from '../../wire/index.js';
+import type { LogRecord, LogTail } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
-import { decodeLinks, type Links, withAdded } from './links.js';
+import { decodeLinks, type Links } from './links.js';
 
 interface LinkedLog extends CommittedLog {
   readonly begin: LogTail;
   readonly state: { readonly machine: { readonly links?: LinkDirectory | undefined } };
 }
-
-const EVENTS_AT_ONCE = 64;
-const NAMES_AT_ONCE = 16;
 
 /** Finds the tags that were added to events. It needs only the log, so it also works while the index does not. */
 export class LinkReader {
@@ -79,14 +68,6 @@ export class LinkReader {
     return links;
   }
 
-  /** The matching events of consecutive records, with their added tags. Undefined if none of their events has any. */
-  async matchesIn(records: readonly LogRecord[], query: Query, slices: TimeSlices): Promise<Event[] | undefined> {
-    const [first, last] = [records[0], records.at(-1)];
-    if (first === undefined || last === undefined) return undefined;
-    const links = await this.between(first.firstCounter, last.firstCounter + last.eventCount - 1, slices);
-    return links.size === 0 ? undefined : await runSliced(slices, matching(records, links, query));
-  }
-
   private async read(index: number): Promise<LogRecord | undefined> {
     try {
       const [record] = await this.log.read(logIndex(index), logIndex(index), 1);
@@ -107,22 +88,4 @@ export class LinkReader {
 
 function overlaps({ firstCounter, lastCounter }: LinkHeader, first: number, last: number): boolean {
   return firstCounter <= last && lastCounter >= first;
-}
-
-function* matching(records: readonly LogRecord[], links: Links, { namespaces, items }: Query): Work<Event[]> {
-  const events: Event[] = [];
-  for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))) {
-    const body = yield* openingStoredBatch(batch);
-    const wanted: boolean[] = [];
-    for (const name of body.namespaces)
-      if (wanted.push(name !== ERASED_NAMESPACE && namespaces.matches(name)) % NAMES_AT_ONCE === 0) yield;
-    for (let position = 0; position < body.count; position++) {
-      if (position % EVENTS_AT_ONCE === 0) yield;
-      if (!wanted[body.namespaceIndexOf(position)]) continue;
-      const added = links.get(batch.header.baseCounter + position);
-      if (items === undefined || matchesItems(items, withAdded(queriedFieldsOf(body, position), added)))
-        events.push(withAdded(eventIn(batch, body, position), added));
-    }
-  }
-  return events;
 }
