@@ -8,13 +8,9 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import type * as Client from '../../src/client/index.js';
-<<<<<<< ours
+import type * as Wire from '../../src/wire/index.js';
 import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.js';
 import { untilIdle } from '../harness/cpu-time.js';
-=======
-import type * as Wire from '../../src/wire/index.js';
-import type { Cluster } from '../harness/cluster.js';
->>>>>>> theirs
 import { median } from '../harness/figures.js';
 import type { NodeProcess } from '../harness/node-process.js';
 import { postgresBin } from '../postgres/sides.js';
