@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import type { TimeSlices } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
 import { lowerThreadPriority } from '../../platform/index.js';
 import { IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
 import { nodeFiles } from '../disk/index.js';
@@ -55,7 +54,7 @@ function free({ buffer, byteLength }: Uint8Array): void {
 const running = new Map<number, MergeSlices>();
 
 async function merge(id: number, directory: string, job: MergeJob): Promise<void> {
-  const slices = new MergeSlices(job.purge === undefined ? 1 : LIMITS.indexPurgeShare);
+  const slices = new MergeSlices(job.share ?? 1);
   running.set(id, slices);
   // The main thread has checked the disk space and chosen the runs.
   const openFiles = new OpenFiles(nodeFiles, OPEN_FILES);

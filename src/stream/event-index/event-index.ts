@@ -14,8 +14,7 @@ import { IndexView } from './index-view.js';
 import { IndexNotReady, IndexWaits, type Leadership } from './index-waits.js';
 import { type LinkedEvents, readLinked } from './link-keys.js';
 import { plainBytesOf } from './merge-policy.js';
-import type { IndexFormat } from './posting.js';
-import type { Span } from './posting.js';
+import type { IndexFormat, Span } from './posting.js';
 import { Rebuilder } from './rebuild.js';
 import { type RebuildObserver, RebuildStatus } from './rebuild-status.js';
 import type { Run } from './run.js';
@@ -674,7 +673,10 @@ export class EventIndex implements BudgetUser {
   private fail(error: unknown): void {
     const { clock, observer, onFatal } = this.options;
     if (this.isStopped || this.tasks.has('discard')) return;
+    const wasRepairing = this.rebuild.isRepairing;
     if (error instanceof IndexFault && error.kind === 'corrupt' && this.rebuild.accepts(error)) {
+      // Queries wait for the repair, so it must not wait for a conversion or a large merge.
+      if (!wasRepairing) for (const task of ['rebuild', 'consolidate'] as const) this.merging.get(task)?.abort();
       this.updateCandidacy();
       this.startDueTasks();
     } else if (error instanceof IndexFault && error.kind === 'corrupt') {

@@ -1,7 +1,7 @@
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { appendChecksum, type Block, BlockBuilder, blockSeed, type Row } from './block.js';
 import type { IndexOutput, TreeLayout } from './folder.js';
-import { areRelated, holdsCopies, mayRepeatRecord, isLinkKey, KEY_KINDS, UNLISTED_TAGS } from './keys.js';
+import { areRelated, holdsCopies, isLinkKey, KEY_KINDS, mayRepeatRecord, UNLISTED_TAGS } from './keys.js';
 import type { IndexFormat } from './posting.js';
 
 /** A key with more postings than fit here continues in another row. */

@@ -90,6 +90,8 @@ export interface MergeJob extends RunTarget {
   readonly inputs: readonly (readonly FileEntry[])[];
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: number;
+  /** The share of one CPU core that the job may use on the merge thread. Default: 1. */
+  readonly share?: number;
   /** Erased data to remove during the merge. If set, `inputs` must contain a single file. */
   readonly purge?: Purge | undefined;
 }

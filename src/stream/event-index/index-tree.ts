@@ -1,5 +1,5 @@
 import type { Semaphore, TimeSlices } from '../../async/index.js';
-import { present } from '../../base/index.js';
+import { LIMITS, present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import type { IndexBudget } from './budget.js';
 import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
@@ -256,6 +256,7 @@ export class IndexTree {
     const { isStaged, awaitsCompression } = run;
     const header = { ...coverageOf(run), after, purgedThrough: whole.through, isStaged, awaitsCompression };
     const bytes = [...rewritten].reduce((sum, { entry }) => sum + entry.plainBytes, 0);
+    const share = bytes > LIMITS.indexLargeMergeBytes ? LIMITS.indexPurgeShare : 1;
     const write = async (target: RunTarget): Promise<(FileEntry | RunFile)[]> => {
       const files: (FileEntry | RunFile)[] = [];
       for (const [at, file] of run.files.entries()) {
@@ -263,7 +264,7 @@ export class IndexTree {
         if (!rewritten.has(file)) files.push(file);
         else {
           const output = run.format === 2 ? target.output : `${target.output}${at}-`;
-          const job = { ...target, output, fileBytes: ONE_FILE, inputs: [[file.entry]], removedThrough, purge };
+          const job = { ...target, output, fileBytes: ONE_FILE, inputs: [[file.entry]], removedThrough, purge, share };
           files.push(...(await this.runJob(job, signal, bytes)));
         }
       }

@@ -139,7 +139,7 @@ export class IndexWriter {
     const isAllowed = (inputs: readonly Run[]): boolean => this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
     try {
       for (;;) {
-        const inputs = tree.planMerge({ removedThrough, isQuiet: false, isAllowed });
+        const inputs = tree.planMerge({ removedThrough, isQuiet: false, isBuilding: true, isAllowed });
         if (inputs.length === 0) return;
         await tree.merge(inputs, { removedThrough, queue: this.budget.merges, signal: this.closing.signal });
       }

@@ -91,7 +91,8 @@ export class RebuildStatus implements AwaitedIndex {
       this.failure = undefined;
     } catch (error) {
       if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
-      if (this.failure === undefined && !rewrite.signal.aborted) this.observer?.paused(error.message);
+      if (rewrite.signal.aborted) return;
+      if (this.failure === undefined) this.observer?.paused(error.message);
       this.failure = error.message;
       this.retryMs = this.clock.nowMs() + LIMITS.indexRetryMs;
     } finally {

@@ -5,11 +5,11 @@ import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.
 import { compileQuery, type NewEvent } from '../../../src/event/index.js';
 import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
 import { BlockBuilder } from '../../../src/stream/event-index/block.js';
+import { FileWriter } from '../../../src/stream/event-index/file-writer.js';
 import { namespaceKeyIn } from '../../../src/stream/event-index/id-pages.js';
 import { KEY_KINDS, mayRepeatRecord } from '../../../src/stream/event-index/keys.js';
 import { rowsIn } from '../../../src/stream/event-index/point-lookup.js';
 import { FORMS, idsOf, type Posting, WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
-import { FileWriter } from '../../../src/stream/event-index/file-writer.js';
 import type { Stream } from '../../../src/stream/index.js';
 import { eventOfRow, eventToJson, packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
