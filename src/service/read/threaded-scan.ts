@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { type Event, type NamespaceFilter, readBatch } from '../../event/index.js';
+import { type Event, type NamespaceFilter, readBatch, skipEmptyBatches } from '../../event/index.js';
 import type { LogMatches } from '../../stream/index.js';
 import {
   type EncodedEvents,
@@ -84,7 +84,7 @@ export class ThreadedScan {
 }
 
 function recordsIn({ isSince, isBehind }: ReadRange, records: readonly LogRecord[]): LogRecord[] {
-  return records.filter((record) => record.kind === 'events' && isSince(record) && !isBehind(record));
+  return records.filter((record) => record.eventCount > 0 && isSince(record) && !isBehind(record));
 }
 
 function inputOf(range: ReadRange, found: LogMatches): ScanTask['input'] {
@@ -108,8 +108,8 @@ function matchingShare(records: readonly LogRecord[], namespaces: NamespaceFilte
   const names: string[] = [];
   const stride = Math.ceil(records.length / SAMPLED_RECORDS);
   for (const { payload } of records.filter((_, at) => at % stride === 0)) {
-    const batch = readBatch(payload, 0);
-    if (batch !== undefined && batch.header.count > 0) names.push(...namespacesIn(batch.body, SAMPLED_NAMES));
+    const batch = readBatch(payload, skipEmptyBatches(payload, 0));
+    if (batch !== undefined) names.push(...namespacesIn(batch.body, SAMPLED_NAMES));
     if (sum(names, ({ length }) => length) >= SAMPLED_CHARACTERS) break;
   }
   return names.length === 0 ? 1 : names.filter((name) => namespaces.matches(name)).length / names.length;

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
-import { type Event, type EventId, readBatch, type StoredBatch, sizeOf } from '../../event/index.js';
+import { type Event, type EventId, readBatch, type StoredBatch, sizeOf, skipEmptyBatches } from '../../event/index.js';
 import { eventsIn, openingStoredBatch, positionsOf, selectingEvents } from '../batch/batch-events.js';
 import { fitOnePack, GatheredEvents, packGathered } from '../batch/gathered-events.js';
 import { type Filter, filterOfKey } from '../filter/filter.js';
@@ -94,7 +94,7 @@ class RecordScan {
     for (const batch of this.inOrder(splitBatches(input))) {
       const { baseCounter, count } = batch.header;
       const lastCounter = baseCounter + count - 1;
-      if (count === 0 || lastCounter <= afterCounter || baseCounter >= beforeCounter) continue;
+      if (lastCounter <= afterCounter || baseCounter >= beforeCounter) continue;
       const body = yield* openingStoredBatch(batch);
       const selection = yield* selectingEvents(batch, query, afterCounter, beforeCounter, body);
       if (!(yield* this.examine(eventsIn(batch, body, this.inOrder(positionsOf(selection, count)))))) return false;
@@ -150,11 +150,11 @@ class RecordScan {
 
 function splitBatches(bytes: Uint8Array): StoredBatch[] {
   const batches: StoredBatch[] = [];
-  for (let offset = 0; offset < bytes.byteLength; ) {
+  for (let offset = skipEmptyBatches(bytes, 0); offset < bytes.byteLength; ) {
     const batch = readBatch(bytes, offset);
     if (batch === undefined) throw new FlotillaError('DATA_LOSS', 'a record contains an invalid batch');
     batches.push(batch);
-    offset += batch.bytes.byteLength;
+    offset = skipEmptyBatches(bytes, offset + batch.bytes.byteLength);
   }
   return batches;
 }
