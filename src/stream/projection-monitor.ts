@@ -76,7 +76,15 @@ export class ProjectionMonitor {
   ) {
     const { group, budget } = options;
     this.options = options;
-    this.log = { group, index, slices: budget.slices, countingReads: budget.countingReads, withAddedTags: true };
+    // Each search ends at its first result.
+    this.log = {
+      group,
+      index,
+      slices: budget.slices,
+      countingReads: budget.countingReads,
+      withAddedTags: true,
+      limit: 1,
+    };
     this.projections = projections;
     this.checkpoints = checkpoints;
   }

@@ -13,11 +13,27 @@ export function spreadResponses(
   request: proto.ReadRequest,
   isOfAggregate: boolean,
 ): Responses<proto.ReadResponse> {
-  const { context, address } = attempt;
-  const isAtHome = context.followLeader && address === context.hosts.preferred;
-  return isAtHome && laneOf(request) === 'reads'
+  return mayLeaveHome(attempt) && laneOf(request) === 'reads'
     ? new SpreadRead(attempt, request, isOfAggregate)
     : eventResponses(attempt, request);
+}
+
+/** Whether the attempt uses the home node of a client that may use other nodes too. */
+export function mayLeaveHome({ context, address }: ReadAttempt): boolean {
+  return context.followLeader && address === context.hosts.preferred;
+}
+
+/** Records the response to `listTargets`. With `follows`, a client on a follower moves to the leader. */
+export function recordTargets(
+  context: ClientContext,
+  home: ReadTarget,
+  { targets }: proto.ReadStarted,
+  follows: boolean,
+): void {
+  if (targets !== undefined) targets.replicas = targets.replicas.filter((address) => context.hosts.allows(address));
+  context.spreader.listed(home, targets, performance.now());
+  const leader = context.spreader.leaderToFollow(performance.now());
+  if (leader !== undefined && follows) void moveHome(context, home, leader);
 }
 
 /** A read that falls back to the home node if a replica fails to start it, which costs the caller no retry. */
@@ -88,13 +104,8 @@ class SpreadRead implements Responses<proto.ReadResponse> {
 
   private recordTargets(response: Response): Response {
     if (response?.content?.$case !== 'started') return response;
-    const { context } = this.attempt;
-    const { targets } = response.content.value;
-    if (targets !== undefined) targets.replicas = targets.replicas.filter((address) => context.hosts.allows(address));
-    context.spreader.listed(this.home, targets, performance.now());
-    const leader = context.spreader.leaderToFollow(performance.now());
-    if (leader !== undefined && this.request.consistency !== proto.Consistency.LOCAL)
-      void moveHome(context, this.home, leader);
+    const follows = this.request.consistency !== proto.Consistency.LOCAL;
+    recordTargets(this.attempt.context, this.home, response.content.value, follows);
     return response;
   }
 

@@ -1,5 +1,6 @@
 import type { proto } from '../../wire/index.js';
 import { eventResponses, type ReadAttempt, type Responses } from './read-transports.js';
+import { mayLeaveHome, recordTargets } from './spread-reads.js';
 
 /** A tail that is further behind than this number of events starts as a scan. */
 const SCAN_EVENTS = 4096;
@@ -14,10 +15,14 @@ export function steadyTail(
   behindEvents: number,
 ): Responses<proto.ReadResponse> {
   if (behindEvents <= SCAN_EVENTS) return eventResponses(attempt, request(), 'reads');
-  let responses = eventResponses(attempt, request(), 'bulk');
+  // Many commits follow, and relaying one costs more than writing it, so the client moves to the leader.
+  const home = mayLeaveHome(attempt) ? attempt.context.spreader.homeAt(attempt.address) : undefined;
+  let responses = eventResponses(attempt, { ...request(), listTargets: home !== undefined }, 'bulk');
   let state: 'scanning' | 'caught-up' | 'steady' = 'scanning';
   const scan = async (): Promise<proto.ReadResponse | undefined> => {
     const response = await responses.next();
+    if (response?.content?.$case === 'started' && home)
+      recordTargets(attempt.context, home, response.content.value, true);
     if (response?.content?.$case === 'caughtUp') state = 'caught-up';
     return response;
   };

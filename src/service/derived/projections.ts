@@ -194,9 +194,10 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   const { name, instance, epoch, release } = request;
   checkProjectionName(name, 'name');
   checkProjectionName(instance, 'instance');
-  const isDeferrable = defersCommits(view) && hasDeferrableCommit(stream, request);
+  const isPlain = defersCommits(view) && hasPlainCommit(stream, request);
+  const isDeferrable = isPlain && request.commit?.deferrable === true;
   // Committing proves the leadership too.
-  if (!isDeferrable) await stream.group.confirmReadIndex();
+  if (!isPlain) await stream.group.confirmReadIndex();
   leases.updateRemnant(name, instance, release);
   const readable = namespacesFor(uncounted(caller), 'read', request.stream);
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), epoch);
@@ -219,10 +220,10 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   return await statusFor(context, find(), instance);
 }
 
-/** Whether the request only moves the checkpoint, may be deferred, and matches the applied state. */
-function hasDeferrableCommit({ projections, state }: Stream, request: UpdateProjectionRequest): boolean {
+/** Whether the request only moves the checkpoint, and matches the applied state. */
+function hasPlainCommit({ projections, state }: Stream, request: UpdateProjectionRequest): boolean {
   const { name, epoch, commit: wanted, batch, release, failure } = request;
-  if (wanted?.deferrable !== true || release || failure !== undefined) return false;
+  if (wanted === undefined || release || failure !== undefined) return false;
   const isApplied = (id: string, field: string): boolean =>
     id === '' || parseEventId(id, field).counter < state.nextCounter;
   if (!isApplied(wanted.checkpoint, 'commit.checkpoint') || !isApplied(batch?.firstId ?? '', 'batch.first_id'))

@@ -14,6 +14,8 @@ export interface ScannedLog {
   readonly slices: TimeSlices;
   /** @internal Consumer groups leave this out, because their events and ordering keys must not change. */
   readonly withAddedTags?: boolean;
+  /** @internal See `SearchOptions.limit`. */
+  readonly limit?: number;
 }
 
 export interface ScanStep {
@@ -24,11 +26,16 @@ export interface ScanStep {
 
 /** Yields the retained events in a range of counters that match a filter, one read at a time. */
 export async function* scanLog(
-  { group, index, slices, withAddedTags }: ScannedLog,
+  { group, index, slices, withAddedTags, limit }: ScannedLog,
   filter: GroupFilter,
   [first, last]: CounterRange,
 ): AsyncGenerator<ScanStep, void, undefined> {
-  const matching = new Search(index, filter, { slices, afterCounter: first - 1, withAddedTags });
+  const matching = new Search(index, filter, {
+    slices,
+    afterCounter: first - 1,
+    withAddedTags,
+    ...(limit && { limit }),
+  });
   const { appliedIndex, ancestry } = group.state.machine;
   const end = logIndex(
     Math.min((await group.indexOfCounter(ancestry.lastThrough(last))) ?? appliedIndex, appliedIndex),
