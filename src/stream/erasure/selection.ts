@@ -1,12 +1,12 @@
 import { CounterSet, counter } from '../../base/index.js';
-import { ANY_NAMESPACE, type Event, type NamespaceFilter } from '../../event/index.js';
+import { ANY_NAMESPACE, type Event, NAME_END, type NamespaceFilter } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
 import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
 import { PARKED_ROOT } from '../consumers/parked.js';
 import { DEAD_LETTERS } from '../event-checks.js';
 import type { EventLookup, LastBatch } from '../event-lookup.js';
-import { dueCopiesOf } from '../schedule/due-copies.js';
+import { dueCopiesOf, dueNamespace, isDueNamespace } from '../schedule/due-copies.js';
 import { firstOf, retryIfOvertaken } from '../stream-group.js';
 import { ErasureMatcher, isBelow } from './matcher.js';
 
@@ -23,6 +23,8 @@ export class ErasureSelection {
   private readonly matcher: ErasureMatcher;
   /** The last event that was committed when the erasure began. */
   private readonly end: number;
+  /** The only namespaces that can hold due copies of the events with the selector's tags, if they are known. */
+  private dueNames: readonly string[] | undefined;
 
   constructor(log: ScannedLog, lookup: EventLookup, selector: ErasureSelector) {
     this.log = { withAddedTags: true, ...log };
@@ -49,9 +51,15 @@ export class ErasureSelection {
     const all = CounterSet.range(1, this.end);
     if (this.filter.items?.some(({ tags }) => tags.length === 0)) return all;
     const counters: number[] = [];
+    const due = new Set<string>();
     for await (const { events } of scanLog(this.log, byTypesAndTags(this.filter, ANY_NAMESPACE), [1, this.end]))
-      for (const { id } of events) if (counters.push(id.counter) > TAGGED_EVENTS_MAX) return all;
-    return CounterSet.union([CounterSet.of(counters), CounterSet.range(1, firstOf(this.log.group).firstCounter - 1)]);
+      for (const { id, namespace } of events) {
+        if (counters.push(id.counter) > TAGGED_EVENTS_MAX) return all;
+        due.add(isDueNamespace(namespace) ? namespace : dueNamespace(namespace));
+      }
+    const { firstCounter } = firstOf(this.log.group);
+    if (firstCounter === 1) this.dueNames = [...due];
+    return CounterSet.union([CounterSet.of(counters), CounterSet.range(1, firstCounter - 1)]);
   }
 
   /** Whether one of the selector's tags was added to an event. */
@@ -95,7 +103,8 @@ export class ErasureSelection {
     const { schedule, groups } = this.log.group.state.machine;
     const places = [below(DEAD_LETTERS)];
     if (!groups.isUntouched) places.push(below(PARKED_ROOT));
-    if (schedule !== undefined) places.push(dueCopiesOf(this.filter.namespaces));
+    if (schedule !== undefined)
+      places.push(this.hasLinks && this.dueNames ? named(this.dueNames) : dueCopiesOf(this.filter.namespaces));
     for (const namespaces of places) {
       // A copy has the type and the tags with which its original was stored.
       const candidates = this.hasLinks ? { namespaces } : byTypesAndTags(this.filter, namespaces);
@@ -112,6 +121,10 @@ function byTypesAndTags(filter: Filter, namespaces: NamespaceFilter): Filter {
   const items = filter.items?.map(({ types, tags }) => ({ namespaces: ANY_NAMESPACE, types, tags }));
   if (items === undefined || items.some(({ types, tags }) => types.length + tags.length === 0)) return { namespaces };
   return filterOfQuery({ namespaces, items });
+}
+
+function named(names: readonly string[]): NamespaceFilter {
+  return { names, prefixes: names.map((name) => name + NAME_END), matches: (name) => names.includes(name) };
 }
 
 function below(root: string): NamespaceFilter {

@@ -11,6 +11,22 @@ import { versionIsActive } from './fixture.js';
 const CUSTOMERS = 20;
 
 test(
+  "an erasure by an added tag skips other customers' due copies",
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, t) => {
+    const client = cluster.client();
+    await versionIsActive(client);
+    const events = Array.from({ length: CUSTOMERS }, (_, at) => ({ namespace: `/a/${at}`, delayMs: 1 }));
+    const { firstId: id } = await client.append(events);
+    await until('all are due', async () => (await toArray(client.read({ glob: '/$due/**' }))).length === CUSTOMERS);
+    await client.addTags([{ id, tags: ['added'] }]);
+    const tested = t.mock.method(ErasureMatcher.prototype, 'isCopyOfSelected').mock;
+    const erasure = await client.erase({ tags: ['added'] });
+    const namespaces = tested.calls.map((call) => call.arguments[0].namespace);
+    assert.deepEqual([erasure.events, erasure.copies, namespaces], [1, 1, ['/$due/a/0', '/a/0']]);
+  }),
+);
+
+test(
   "an erasure by tag skips other customers' copies and added tags, and finds the copy of an expired event",
   withEmbeddedCluster({ nodes: 1 }, async (cluster, t) => {
     const client = cluster.client();
