@@ -203,6 +203,20 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert.deepEqual([late.code, leftovers()], [1, []]);
   },
 
+  async operations() {
+    const options = `--seconds 0.1 --rate 5 --directory ${folder}/operations`;
+    const created = `operations --commands 300 --cache ${folder}/aged ${options}`;
+    const first = await start(`${created} --tasks restore,upgrade,failover,lose-index`).result(TIMEOUT_MS);
+    const [, refused, ...others] = rowsIn(first.stdout);
+    assert.deepEqual([first.code, refused?.['problems']], [1, ['run the task "backup" first']], first.stderr);
+    const rows = [
+      ...others,
+      ...(await rowsOf(`operations ${options} --tasks repair,replace,backup,restore,grow,migrate`)),
+    ];
+    assert.deepEqual([column(rows, 'isResumed'), column(rows, 'problems')], [[true], []]);
+    assertFigures(rows, { wallMs: 9, cpuMs: 9, sent: 9, failed: 0, worstMs: 9, peakMiB: 9, votingMs: 2 });
+  },
+
   async streams() {
     const rows = await rowsOf('streams --streams 3 --seconds 0.1 --pause 0.1');
     assert.deepEqual(column(rows, 'created'), [3]);
