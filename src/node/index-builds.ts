@@ -4,8 +4,6 @@ export interface IndexBuild {
   readonly stream: string;
   /** False on the leader, which would have transferred leadership if another replica had the index. */
   readonly isServed: boolean;
-  /** Whether the build is paused, for example by a full disk. */
-  readonly hasFailed: boolean;
   /** One sentence for an operator. */
   readonly report: string;
 }
@@ -19,11 +17,6 @@ export function indexBuilds({ cluster, streams }: Replication): IndexBuild[] {
     const isServed = replica.group.role !== 'leader';
     const alone = hasFailed ? 'scan the log' : 'wait or fail with NOT_READY';
     const effect = `requests that need it ${isServed ? 'go to the leader' : alone}`;
-    return {
-      stream: name,
-      isServed,
-      hasFailed,
-      report: `the index of stream "${name}" is being built (${progress}); ${effect}`,
-    };
+    return { stream: name, isServed, report: `the index of stream "${name}" is being built (${progress}); ${effect}` };
   });
 }

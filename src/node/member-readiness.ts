@@ -1,8 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../base/index.js';
-import { SUPPORTED_VERSIONS } from '../wire/index.js';
 import type { ClusterMember } from './cluster-member.js';
-import { indexBuilds } from './index-builds.js';
 
 const POLL_MS = 10;
 const POLL_MS_MAX = 250;
@@ -43,17 +41,6 @@ export class MemberReadiness {
     }
   }
 
-  /**
-   * The indexes that this node is building while members of an older release still serve. A rolling upgrade must wait
-   * for them, or it could restart every replica that has one.
-   */
-  private get buildsOfUpgrade(): string[] {
-    const { links, replication } = this.member;
-    if (links.callers().every(({ versions }) => versions.highest >= SUPPORTED_VERSIONS.highest)) return [];
-    const builds = indexBuilds(replication).filter(({ hasFailed }) => !hasFailed);
-    return builds.slice(0, LIMITS.streamsInWarning).map(({ report }) => report);
-  }
-
   private get blockers(): string[] {
     const leaderless = this.member.reasonsLeaderless();
     if (leaderless.length > 0) return leaderless;
@@ -65,8 +52,6 @@ export class MemberReadiness {
         return [`the link to the leader, actor ${leader}, is down`];
     }
     if (cluster.state.clusterId === '') return ['the cluster is creating its catalogue'];
-    const builds = this.hasCaughtUp ? [] : this.buildsOfUpgrade;
-    if (builds.length > 0) return builds;
     if (quarantined.has(stream.group.id)) return [];
     return stream.state.settings === undefined ? ['the settings of the default stream are not in effect yet'] : [];
   }
