@@ -8,11 +8,11 @@ export interface IndexBuild {
   readonly report: string;
 }
 
-/** Lists the replicas on this node that lack their index. */
+/** Lists the replicas on this node that lack their index, or a file of it. */
 export function indexBuilds({ cluster, streams }: Replication): IndexBuild[] {
   return cluster.state.streams.flatMap(({ name, group }) => {
     const replica = streams.get(group);
-    if (replica?.index.isBuilding !== true) return [];
+    if (replica?.index.isIncomplete !== true) return [];
     const { progress, hasFailed } = replica.index;
     const isServed = replica.group.role !== 'leader';
     const alone = hasFailed ? 'scan the log' : 'wait or fail with NOT_READY';

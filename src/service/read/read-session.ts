@@ -47,7 +47,7 @@ export class ReadSession {
     const found = snapshot?.found;
     const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index, reader);
     const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
-    if (!stream.index.isOpen || stream.index.isBuilding) await this.awaitIndex(range);
+    if (!stream.index.isOpen || stream.index.isIncomplete) await this.awaitIndex(range);
     const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
     const started: { -readonly [Field in keyof ReadStarted]: ReadStarted[Field] } = {
       kind: 'started',

@@ -11,7 +11,7 @@ import { IndexFault, type IndexFolder, type IndexReader, type Purge } from './fo
 import { findIndexFault } from './index-check.js';
 import { IndexTree, type Rewrite } from './index-tree.js';
 import { IndexView } from './index-view.js';
-import { IndexNotReady, IndexWaits, type Leadership } from './index-waits.js';
+import { forwardTargetOf, IndexNotReady, IndexWaits, type Leadership } from './index-waits.js';
 import { type LinkedEvents, readLinked } from './link-keys.js';
 import { plainBytesOf } from './merge-policy.js';
 import type { IndexFormat, Span } from './posting.js';
@@ -168,6 +168,11 @@ export class EventIndex implements BudgetUser {
     return this.build !== undefined;
   }
 
+  /** @internal Whether the whole index or one of its files is being built. */
+  get isIncomplete(): boolean {
+    return this.isBuilding || this.rebuild.isRepairing;
+  }
+
   /** @internal */
   get hasFailed(): boolean {
     return this.failure !== undefined;
@@ -176,6 +181,7 @@ export class EventIndex implements BudgetUser {
   /** @internal Describes the build for errors, logs and health checks. */
   get progress(): string {
     const { build, lagEvents, failure } = this;
+    if (build === undefined && this.rebuild.isRepairing) return this.rebuild.progress;
     return build?.describe(lagEvents, this.options.clock.nowMs(), failure) ?? `${lagEvents} events left`;
   }
 
@@ -239,6 +245,9 @@ export class EventIndex implements BudgetUser {
    */
   admit(waiter: Waiter, through: number = this.log.state.appliedIndex): Promise<void> | undefined {
     const target = Math.min(through, this.log.state.appliedIndex);
+    // During a repair, the request might reach the corrupt file only after its first response.
+    const forwardTo = this.isIncomplete ? forwardTargetOf(this.log, waiter) : undefined;
+    if (forwardTo !== undefined) return Promise.reject(new IndexNotReady(this.progress, { forwardTo }));
     const wait = (): Promise<void> | undefined => (this.isBuilding ? this.waits.until(target, waiter) : undefined);
     return !this.isOpen && this.canUpdate ? this.update().then(wait) : wait();
   }
@@ -731,7 +740,7 @@ export class EventIndex implements BudgetUser {
   }
 
   private updateCandidacy(): void {
-    this.log.avoidLeading(this.isBuilding || this.rebuild.isRepairing);
+    this.log.avoidLeading(this.isIncomplete);
   }
 
   private startBuild(): void {

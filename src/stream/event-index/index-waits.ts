@@ -22,6 +22,11 @@ export interface Leadership {
   readonly membership: { readonly voters: readonly ActorId[] };
 }
 
+/** Returns the leader, if it is another node that can take this request. */
+export function forwardTargetOf({ leader, self, hasLeaderContact }: Leadership, waiter: Waiter): ActorId | undefined {
+  return waiter.patience === 'forward' && hasLeaderContact && leader !== self ? leader : undefined;
+}
+
 export interface AwaitedIndex {
   /** Whether a query for the records up to `through` has to wait. */
   mustWait(through: number): boolean;
@@ -93,10 +98,9 @@ export class IndexWaits {
   }
 
   private settles(wait: Wait): boolean {
-    const { leader, self, hasLeaderContact } = this.group;
-    const mayForward = wait.waiter.patience === 'forward' && hasLeaderContact && leader !== self;
-    if (mayForward && leader !== undefined && this.index.isBuilding) {
-      wait.reject(new IndexNotReady(this.index.progress, { forwardTo: leader }));
+    const forwardTo = this.index.isBuilding ? forwardTargetOf(this.group, wait.waiter) : undefined;
+    if (forwardTo !== undefined) {
+      wait.reject(new IndexNotReady(this.index.progress, { forwardTo }));
       return true;
     }
     if (!this.index.mustWait(wait.through)) {
@@ -122,7 +126,7 @@ export class IndexWaits {
     const mayYield = membership.voters.length > 1 && Math.min(build.ageMs, nowMs - this.followedMs) < LIMITS.transferMs;
     if (mayYield) return undefined;
     // Without a delay, the retries of all pending requests would take the build's CPU time.
-    const retryAfterMs = Math.round(Math.min(build.leftMs / 2, build.ageMs, LIMITS.indexWaitMs));
+    const retryAfterMs = Math.round(Math.min(build.leftMs / 2, build.ageMs, LIMITS.readWaitMs));
     return new IndexNotReady(index.progress, { retryAfterMs });
   }
 }

@@ -3,8 +3,10 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { RetryState } from '../../../src/client/connection/retry-state.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { EventIndex, IndexFault } from '../../../src/stream/event-index/index.js';
+import { EventIndex, IndexFault, Search } from '../../../src/stream/event-index/index.js';
+import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -50,6 +52,7 @@ function holdBuilds(context: TestContext, cluster: Cluster) {
       await cluster.start();
       for (const node of nodes) await until('the build is reported', () => isBuilding(node));
     },
+    hold: ({ actor }: ClusterNode) => held.set(actor, 'held'),
     release: ({ actor }: ClusterNode) => held.delete(actor),
     fail: ({ actor }: ClusterNode) => held.set(actor, 'failing'),
   };
@@ -88,13 +91,14 @@ test(
       assert.equal(response?.status, 503);
       assert.match(response.text, PROGRESS);
     }
-    const hasty = cluster.client({ timeoutMs: 1000 });
+    const { failed } = RetryState.prototype;
+    const retries = context.mock.method(RetryState.prototype, 'failed', function (this: RetryState, failure, override) {
+      return failure.code === 'NOT_READY' ? Promise.reject(failure) : failed.call(this, failure, override);
+    });
     const rejection = { code: 'NOT_READY', message: PROGRESS, uncertain: false };
-    await Promise.all([
-      assert.rejects(command(hasty, 50), rejection),
-      assert.rejects(hasty.produce({ namespace: '/a' }, { expectNone: { glob: '/orders/50/**' } }), rejection),
-      assert.rejects(hasty.erase({ glob: '/orders/50/**' }), rejection),
-    ]);
+    await assert.rejects(command(client, 50), rejection);
+    await assert.rejects(client.erase({ glob: '/orders/50/**' }), rejection);
+    retries.mock.restore();
     const { id } = await client.produce({ namespace: '/plain' });
     assert.equal((await client.get(id)).namespace, '/plain');
     assert.equal((await node.dump()).length, ORDERS + 1);
@@ -103,9 +107,14 @@ test(
     assert.match(finding.evidence, PROGRESS);
     assert.match(readFileSync(node.logPath, 'utf8'), /% done.*building the index/);
 
+    const conflicting = client.produce({ namespace: '/a' }, { expectNone: '/orders/50/**' }).catch(({ code }) => code);
+    await until('the append is rejected', async () =>
+      /flotilla_refusals_total.*NOT_READY.*} [1-9]/.test((await node.http('/metrics'))?.text ?? ''),
+    );
     const retried = command(client, 50);
     builds.release(node);
     assert.equal(await retried, 1);
+    assert.equal(await conflicting, 'CONDITION_FAILED');
     assert.equal((await tailed).value.namespace, '/orders/50/placed');
     await tail.return?.();
     assert.equal(await isBuilding(node), false);
@@ -170,5 +179,42 @@ test(
     assert.equal(elections(preferred), before);
     builds.release(preferred);
     await until('leadership has returned', () => elections(preferred) > before);
+  }),
+);
+
+test(
+  'a leader whose index is outrun by writes keeps leading, and its requests wait instead of scanning',
+  withEmbeddedCluster({}, async (cluster, context) => {
+    const [builds, leader] = [holdBuilds(context, cluster), await cluster.leader()];
+    const client = cluster.client({ hosts: [leader.address] });
+    await fill(client);
+    await command(client, 0);
+    builds.hold(leader);
+    await fill(client);
+    const scans = context.mock.method(Search.prototype, 'scan');
+    const { readWaitMs } = LIMITS;
+    Object.assign(LIMITS, { readWaitMs: LIMITS.indexTickMs });
+    assert.equal((await leader.http('/v1/streams/default/events?glob=/orders/50/**'))?.status, 503);
+    assert.equal(scans.mock.callCount(), 0);
+    Object.assign(LIMITS, { readWaitMs });
+    builds.release(leader);
+    assert.equal(await command(client, 50), 2);
+    assert.equal(await cluster.leader(), leader);
+  }),
+);
+
+test(
+  'a follower that repairs a file of its index reports that, and forwards its indexed reads',
+  withEmbeddedCluster({ nodes: 2 }, async (cluster, context) => {
+    holdBuilds(context, cluster);
+    await fill(cluster.client());
+    const [follower] = await cluster.followers();
+    context.mock.getter(RebuildStatus.prototype, 'isRepairing', function (this: RebuildStatus) {
+      return this['waits']['group'].self === follower.actor;
+    });
+    const queries = context.mock.method(EventIndex.prototype, 'query');
+    assert.match((await follower.http('/v1/streams/default/events?glob=/orders/50/**')).text, /50\/placed/);
+    assert.ok(queries.mock.calls.some((call) => call.this.log.self !== follower.actor));
+    assert.match((await follower.http('/readyz')).text, /repairing a file/);
   }),
 );
