@@ -9,7 +9,7 @@ const SMALL_LAG_EVENTS = 5000;
 
 export const indexPathOf = (dataDir: string): string => join(dataDir, 'node-1/groups/1/index');
 
-/** Waits until a single node has indexed its stream and is not merging or converting runs. Rejects if it has stopped. */
+/** Waits until a node has indexed its stream and is not merging or converting runs. Rejects if it stops. */
 export async function untilIndexed(
   dataDir: string,
   client: FlotillaClient,

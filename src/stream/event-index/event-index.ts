@@ -576,7 +576,7 @@ export class EventIndex implements BudgetUser {
     const { incarnation, begin } = log;
     const purgedThrough = this.options.purgedThrough ?? (() => 0);
     const logPurgedThrough = (): number => {
-      // Reads hide the events of every loaded erasure, so its purge will find nothing in the records indexed from now on.
+      // Reads hide the events of every loaded erasure, so the records that are indexed from now on need no purge.
       const hidden = log.redaction();
       return Math.max(purgedThrough(), this.purgingThrough, hidden instanceof Promise ? 0 : (hidden?.through ?? 0));
     };

@@ -38,7 +38,7 @@ export type IndexReader = Pick<IndexFolder, 'list' | 'read'>;
 export interface RunCoverage extends Coverage {
   readonly format: IndexFormat;
   readonly incarnation: string;
-  /** Whether some keys lack their tag names because a table had too many. Indexing again could then yield other keys. */
+  /** Whether some keys lack their tag names because a table had too many. Indexing again may yield other keys. */
   readonly omitsTagNames?: boolean | undefined;
 }
 

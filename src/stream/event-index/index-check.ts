@@ -4,7 +4,7 @@ import { compareRuns, isRunName, Run } from './run.js';
 export interface CheckedIndex {
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: () => number;
-  /** The names of all files that an open index uses. If absent, the check uses the runs that opening the index would keep. */
+  /** The files of an open index. If absent, the check uses the runs that opening the index would keep. */
   readonly used?: () => readonly string[] | undefined;
 }
 

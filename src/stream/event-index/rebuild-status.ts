@@ -25,7 +25,7 @@ interface Measured {
 }
 
 const REPORT_MS = 10_000;
-/** A disk that corrupts more files than this in a row may corrupt every rebuilt file, so further repairs are delayed. */
+/** Further repairs in a row are delayed, because a failing disk may corrupt every rebuilt file. */
 const PROMPT_REPAIRS = 8;
 const REPAIR_PAUSE_MS_MAX = 60_000;
 

@@ -166,8 +166,8 @@ export class Rebuilder {
   }
 
   /**
-   * Whether the run and reads of the log disagree about erased events. If a rebuilt file lacked them, the purge could not
-   * find them in the other files. After a restart, the run can instead be ahead of the applied erasures.
+   * Whether the run and reads of the log disagree about erased events. If a rebuilt file lacked them, the purge could
+   * not find them in the other files. After a restart, the run can instead be ahead of the applied erasures.
    */
   private async differsInErasures(run: Run): Promise<boolean> {
     const { log } = this.options;

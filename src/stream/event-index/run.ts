@@ -9,7 +9,7 @@ import { Shapes } from './shapes.js';
 import { SplitCursor } from './split-cursor.js';
 
 /*
- * The file that names a run starts with a header. In format 2, the run's only B-tree follows. In format 3, the file is a
+ * The file that names a run starts with a header. In format 2, the run's only B-tree follows. In format 3, it is a
  * manifest: the header is followed by a JSON array with the `ENTRY_FIELDS` of each of the run's files, and a CRC-32.
  */
 

@@ -130,7 +130,7 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
 }
 
 for (const format of [2, 3])
-  test(`a crash at any step of a flush or merge in format ${format} loses no durable run and changes no result`, async () => {
+  test(`a crash in a flush or merge of format ${format} loses no durable run and changes no result`, async () => {
     const fill = async (changesMax: number) => {
       const cluster = new TestCluster({ founders: [FIRST_ACTOR], cacheBytes: 1, segmentBytes: 512 });
       allowFormat(cluster, format, FIRST_ACTOR);
