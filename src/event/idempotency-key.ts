@@ -1,4 +1,4 @@
-import { type ActorId, type Counter, invalidArgument, LIMITS, type LogIndex, viewOf } from '../base/index.js';
+import { type ActorId, type Counter, invalidArgument, LIMITS, type LogIndex, uint32At, viewOf } from '../base/index.js';
 import { BATCH_HEADER_BYTES, KEY_FLAG, readBatch } from './batch-header.js';
 
 /*
@@ -97,5 +97,12 @@ export function keysIn(payload: Uint8Array): StoredKey[] {
 
 /** The hashes of the idempotency keys in a record of any kind. */
 export function idempotencyKeysIn(record: { readonly kind: string; readonly payload: Uint8Array }): Uint8Array[] {
-  return record.kind === 'events' ? keysIn(record.payload).map(({ hash }) => hash) : [];
+  const { kind, payload } = record;
+  const hashes: Uint8Array[] = [];
+  for (let offset = 0; kind === 'events' && offset + BATCH_HEADER_BYTES <= payload.length; ) {
+    const bodyAt = offset + BATCH_HEADER_BYTES;
+    if (payload[offset + 1] === KEY_FLAG) hashes.push(payload.subarray(bodyAt + 1, bodyAt + COUNT_OFFSET));
+    offset = bodyAt + uint32At(payload, offset + 44);
+  }
+  return hashes;
 }

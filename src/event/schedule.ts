@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS, viewOf } from '../base/index.js';
+import { invalidArgument, LIMITS, uint32At, viewOf } from '../base/index.js';
 import { BATCH_HEADER_BYTES, PROGRESS_FLAG, readBatch, SCHEDULE_FLAG, type StoredBatch } from './batch-header.js';
 import { BODY_HEADERS } from './body-header.js';
 
@@ -83,14 +83,13 @@ export function scheduledIn({ header, body }: StoredBatch): ScheduleKey[] {
 
 /** The parts of an events record that change the schedule: batches with delivery times, and schedule updates. */
 export function schedulePartsIn(payload: Uint8Array): StoredBatch[] {
-  const view = viewOf(payload);
   const found: StoredBatch[] = [];
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     const flags = payload[offset + 1];
     const hasTimes = flags !== PROGRESS_FLAG && isScheduledHeader(payload[offset + BATCH_HEADER_BYTES]);
     const part = hasTimes || flags === SCHEDULE_FLAG ? readBatch(payload, offset) : undefined;
     if (part !== undefined) found.push(part);
-    offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);
+    offset += BATCH_HEADER_BYTES + uint32At(payload, offset + 44);
   }
   return found;
 }

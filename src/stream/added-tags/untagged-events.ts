@@ -2,9 +2,7 @@ import { runSliced } from '../../async/index.js';
 import { LIMITS, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import { selected } from '../consumers/selected.js';
-import { type EventIndex, Search } from '../event-index/index.js';
-import { hasTagNamed } from '../event-index/tag-names.js';
-import type { UntaggedTerms } from '../event-index/untagged-records.js';
+import { type EventIndex, hasTagNamed, Search, type UntaggedTerms } from '../event-index/index.js';
 import type { LogMatches } from '../ports.js';
 import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
 

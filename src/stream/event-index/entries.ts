@@ -11,6 +11,14 @@ export function keyAt(bytes: Buffer, entry: number): string {
   return bytes.toString('latin1', entry + 2, keyEnd(bytes, entry));
 }
 
+/** Compares from the end, at which sorted neighbors differ. */
+export function hasKeyAt(bytes: Uint8Array, entry: number, key: string): boolean {
+  let at = keyEnd(bytes, entry) - entry - 2;
+  if (at !== key.length) return false;
+  while (at > 0 && bytes[entry + 1 + at] === key.charCodeAt(at - 1)) at--;
+  return at === 0;
+}
+
 /** The length of the common prefix of an entry's key and `key`, which is known to be at least `known`. */
 function sharedLength(bytes: Uint8Array, entry: number, key: string, known: number): number {
   const start = entry + 2;

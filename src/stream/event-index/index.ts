@@ -20,3 +20,5 @@ export { mergeRuns } from './merge.js';
 export { FORMS, type IndexFormat, type Span } from './posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
 export { needsIndex, Search, type SearchOptions } from './search.js';
+export { hasTagNamed } from './tag-names.js';
+export type { UntaggedTerms } from './untagged-records.js';

@@ -1,7 +1,16 @@
 import { assert, ByteSink, ByteSource, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
 import { addBackReference } from './back-references.js';
-import { compareKeyAt, insertEntry, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
+import {
+  compareKeyAt,
+  hasKeyAt,
+  insertEntry,
+  keyAt,
+  keyEnd,
+  lowerBound,
+  mergeEntries,
+  sortEntries,
+} from './entries.js';
 import { addIdempotencyKeys } from './idempotency-keys.js';
 import { UNLISTED_TAGS } from './keys.js';
 import { addingLinkKeys, type LinkedEvents } from './link-keys.js';
@@ -151,11 +160,10 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   *writing(writer: RunWriter): Work<void> {
     const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
     const { bytes, postingBytes } = this;
-    // A slice of one string costs a fraction of decoding each key.
-    const keys = bytes.toString('latin1', 0, this.entries.byteLength);
+    let key = '';
     let written = 0;
     for (const entry of entries) {
-      const key = keys.slice(entry + 2, keyEnd(bytes, entry));
+      if (!hasKeyAt(bytes, entry, key)) key = keyAt(bytes, entry);
       const start = this.postingStart(entry);
       const extent = postingExtent(postingBytes, start);
       writer.add(key, postingBytes, extent);

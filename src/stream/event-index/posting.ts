@@ -79,9 +79,15 @@ export function writeRecordPosting(sink: ByteSink, index: number, first = 0, val
   writePosting(sink, { index, count: 1, first, last: first, firstActor: 0, lastActor: 0 }, FORMS.value, value);
 }
 
-/** Writes a posting that contains the copies of events in `rows`. */
-export function writeRowsPosting(sink: ByteSink, bounds: Pick<Posting, 'index' | 'count'>, rows: ByteSink): void {
-  writeStart(sink, bounds, FORMS.rows, rows.byteLength);
+/** Writes a posting that contains the copies of events in `rows`, which `lead` precedes. */
+export function writeRowsPosting(
+  sink: ByteSink,
+  bounds: Pick<Posting, 'index' | 'count'>,
+  rows: ByteSink,
+  lead?: ByteSink,
+): void {
+  writeStart(sink, bounds, FORMS.rows, rows.byteLength + (lead?.byteLength ?? 0));
+  lead?.copyTo(sink);
   rows.copyTo(sink);
 }
 
@@ -105,22 +111,24 @@ export function writeIdsPosting(
   sink: ByteSink,
   { index, form }: Pick<Posting, 'index' | 'form'>,
   counters: readonly number[],
-  actorOf: (counter: number) => number,
+  actors: number | ((counter: number) => number),
 ): void {
   const [count, first = 0, last = 0] = [counters.length, counters[0], counters.at(-1)];
-  const firstActor = actorOf(first);
+  const isOneActor = typeof actors === 'number';
+  const firstActor = isOneActor ? actors : actors(first);
+  const end = isOneActor && last - first < count ? 0 : count - 1;
   let isImplied = true;
   idList.clear();
-  for (let at = 1, actor = firstActor; at < count - 1; at++) {
+  for (let at = 1, actor = firstActor; at < end; at++) {
     const counter = counters[at] ?? 0;
-    const next = actorOf(counter);
+    const next = isOneActor ? actors : actors(counter);
     const step = 2 * (counter - (counters[at - 1] ?? 0)) + Number(next !== actor);
     idList.varint(step);
     if (next !== actor) idList.varint(next);
     isImplied &&= step === 2;
     actor = next;
   }
-  const bounds = { index, count, first, last, firstActor, lastActor: actorOf(last) };
+  const bounds = { index, count, first, last, firstActor, lastActor: isOneActor ? actors : actors(last) };
   writePosting(sink, bounds, form, isImplied ? NO_BYTES : idList.bytes);
 }
 

@@ -14,7 +14,7 @@ import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
 import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
-import { idPositionIn, templateKeyOf } from './template-keys.js';
+import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.js';
 
 /**
  * The events of a key are copied into the index, unless they make up at least this fraction of their record and at
@@ -41,6 +41,7 @@ const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
 const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
 /** This many names of a record keep the keys of their ids before they share a template, so that few templates exist. */
 const UNSHARED_NAMES = 8;
+const TESTED_TEMPLATES = 8;
 /** Reading this many events by their ids costs less than reading even a small record. */
 export const FEW_IDS = 4;
 /** Reading an event by its id costs about as much as reading this much of a record. */
@@ -68,6 +69,7 @@ class KeyEvents {
 
 /** The names of a record that differ only in one id, and the keys that they share if they have the same tag names. */
 interface Template {
+  readonly key: string;
   names: number;
   suffix: string | undefined;
   components: readonly KeyEvents[];
@@ -94,6 +96,10 @@ export class RecordKeys {
   private readonly types = new Map<string, KeyEvents>();
   private readonly components = new Map<string, KeyEvents>();
   private readonly templates = new Map<string, Template>();
+  /** The first templates that are shared. Testing them costs less than deriving the template of a name. */
+  private readonly tested: { readonly template: Template; readonly has: (namespace: string) => boolean }[] = [];
+  /** Set if all batches have the same actor. */
+  private actor: number | undefined;
   private readonly tags = new Map<string, KeyEvents>();
   private readonly parents = new Map<string, KeyEvents>();
   private readonly tagged = new KeyEvents(UNLISTED_TAGS);
@@ -140,6 +146,7 @@ export class RecordKeys {
   private *grouping(): Work<void> {
     const batches = batchesOf(this.record);
     if (batches.length > 1) this.namespacesByKey = new Map();
+    if (batches.every(({ header }) => header.actor === batches[0]?.header.actor)) this.actor = batches[0]?.header.actor;
     for (const stored of batches) {
       const body = yield* openingStoredBatch(stored);
       const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
@@ -169,7 +176,7 @@ export class RecordKeys {
       if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
       const tags = body.tagsOf(position);
       const suffix = this.sink.tagNames?.suffixOf(tags);
-      if (suffix !== undefined) this.groupByComponents(events, body.namespaceOf(position), suffix, counter);
+      if (suffix !== undefined) this.groupByComponents(events, body.namespaces[distinct] ?? '', suffix, counter);
       if (columns.types === undefined && tags === undefined) continue;
       const type = body.typeOf(position);
       const typeAt = columns.types?.index?.[position] ?? 0;
@@ -192,15 +199,24 @@ export class RecordKeys {
   }
 
   private sharedKeys(namespace: string, suffix: string): readonly KeyEvents[] | undefined {
-    const key = templateKeyOf(namespace);
-    if (key === undefined) return undefined;
-    const template = this.templates.get(key);
-    if (template === undefined) this.templates.set(key, { names: 1, suffix: undefined, components: [] });
+    const template = this.templateOf(namespace);
     if (template === undefined || ++template.names <= UNSHARED_NAMES) return undefined;
+    const { key, names } = template;
+    if (names === UNSHARED_NAMES + 1 && this.tested.length < TESTED_TEMPLATES)
+      this.tested.push({ template, has: nameTestOf(key) });
     if (template.suffix !== suffix)
       template.components = this.eventsUnder(componentKeysOf(namespace, suffix).toSpliced(idPositionIn(key), 1, key));
     template.suffix = suffix;
     return template.components;
+  }
+
+  private templateOf(namespace: string): Template | undefined {
+    for (const { template, has } of this.tested) if (has(namespace)) return template;
+    const key = this.record.eventCount > UNSHARED_NAMES ? templateKeyOf(namespace) : undefined;
+    if (key === undefined) return undefined;
+    const template = this.templates.get(key) ?? { key, names: 0, suffix: undefined, components: [] };
+    if (template.names === 0) this.templates.set(key, template);
+    return template;
   }
 
   private eventsUnder(keys: readonly string[]): KeyEvents[] {
@@ -302,7 +318,7 @@ export class RecordKeys {
   private list(events: KeyEvents, idsMax: number): KeyEvents {
     const { key, counters } = events;
     const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
-    writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actorOf);
+    writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
     return events;
   }
 

@@ -22,7 +22,6 @@ const ANY_DEPTH = -1;
 const HASHES = 1021;
 /** Beyond this many components in all, a part keeps no shapes. */
 const COMPONENTS_MAX = 4096;
-const SLASH = 0x2f;
 const SHAPES_KEY = String.fromCharCode(KEY_KINDS.shapes);
 
 /** The shapes of the namespaces of a part's tagged events, by the hash of their type. */
@@ -63,6 +62,7 @@ export class Shapes implements PartShapes {
   }
 
   add(typeHash: string, namespace: string): void {
+    if (this.byType === undefined || this.byType.get(typeHash)?.some((shape) => hasShape(namespace, shape))) return;
     this.include(typeHash, shapeOf(namespace));
   }
 
@@ -85,13 +85,25 @@ export class Shapes implements PartShapes {
 }
 
 function shapeOf(namespace: string): Shape {
-  const shape: Shape = [];
-  for (let at = 0, hash = 0; at <= namespace.length; at++) {
-    const unit = at < namespace.length ? namespace.charCodeAt(at) : SLASH;
-    if (unit === SLASH) shape.push(1 + ((hash >>> 0) % HASHES));
-    hash = unit === SLASH ? 0 : (Math.imul(hash, 31) + unit) | 0;
+  return namespace.split('/').map((component) => hashOf(component, 0, component.length));
+}
+
+/** Skips the ids, which make up most of a name. */
+function hasShape(namespace: string, shape: Shape): boolean {
+  let start = 0;
+  for (const hash of shape) {
+    const slash = namespace.indexOf('/', start);
+    const end = slash === -1 ? namespace.length : slash;
+    if (start > end || (hash !== ANY && hash !== hashOf(namespace, start, end))) return false;
+    start = end + 1;
   }
-  return shape;
+  return start > namespace.length;
+}
+
+function hashOf(text: string, start: number, end: number): number {
+  let hash = 0;
+  for (let at = start; at < end; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0;
+  return 1 + ((hash >>> 0) % HASHES);
 }
 
 export function shapeOfGlob(glob: string): Shape {

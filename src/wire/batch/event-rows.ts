@@ -1,5 +1,15 @@
-import { type ActorId, ByteSink, ByteSource, type Counter } from '../../base/index.js';
-import { EARLIEST_OCCURRENCE_MS, type Event, type EventId, withOccurrence, withTags } from '../../event/index.js';
+import { type ActorId, ByteSink, ByteSource, type Counter, uint32At, uint64At } from '../../base/index.js';
+import {
+  BODY_HEADERS,
+  EARLIEST_OCCURRENCE_MS,
+  type Event,
+  type EventId,
+  isCompressed,
+  type StoredBatch,
+  withOccurrence,
+  withTags,
+} from '../../event/index.js';
+import { BodyCursor } from './body-cursor.js';
 
 /*
  * Rows encode events one by one, so that events from many places can be filtered, ordered and joined without being
@@ -65,11 +75,89 @@ export function writeRow(sink: ByteSink, event: Event): void {
 }
 
 function writeAttributes(sink: ByteSink, event: Event): void {
-  const { parentId, type, contentType, metadata, deliverAt, tags, occurredAt } = event;
+  const { metadata, deliverAt, tags, occurredAt } = event;
+  const flags = (metadata ? METADATA : 0) | (deliverAt ? DELIVER_AT : 0) | (tags ? TAGS : 0);
+  writeLeadingAttributes(sink, event, flags | (occurredAt === undefined ? 0 : OCCURRED_AT));
+  if (metadata) {
+    sink.varint(metadata.size);
+    for (const pair of metadata) for (const text of pair) writeText(sink, text);
+  }
+  if (deliverAt) sink.varint(deliverAt);
+  if (tags) writeTags(sink, tags);
+  if (occurredAt !== undefined) sink.varint(occurredAt - EARLIEST_OCCURRENCE_MS);
+}
+
+/**
+ * @internal Like {@link writeRow} for the only event of a checked batch, but copies its metadata and data without
+ * decoding them. Returns undefined, and writes nothing, if the batch is compressed or has flags or times.
+ */
+export function transcodeRow(
+  sink: ByteSink,
+  { header, body }: StoredBatch,
+): Pick<Event, 'namespace' | 'type' | 'tags' | 'parentId'> | undefined {
+  const isTagged = body[0] === BODY_HEADERS.tagged;
+  if (header.flags !== 0 || isCompressed(body) || !(isTagged || body[0] === BODY_HEADERS.plain)) return undefined;
+  const cursor = new BodyCursor(body);
+  cursor.array('it', body.length);
+  cursor.number('version');
+  cursor.number('count');
+  const namespace = readOnlyText(cursor);
+  cursor.number('data lengths');
+  const data = cursor.binary('data');
+  const parent = cursor.skipNil() ? undefined : cursor.binary('parents');
+  const parentId = parent && {
+    counter: uint64At(parent, 0) as Counter,
+    actor: (uint32At(parent, 6) >>> 16) as ActorId,
+  };
+  const type = readOptionalText(cursor);
+  const contentType = readOptionalText(cursor, JSON_TYPE);
+  const pairs = cursor.skipNil() ? 0 : cursor.array('metadata', 1) && cursor.array('metadata', body.length) / 2;
+  writeLeadingAttributes(
+    attributes,
+    { parentId, type, contentType },
+    (pairs > 0 ? METADATA : 0) | (isTagged ? TAGS : 0),
+  );
+  if (pairs > 0) attributes.varint(pairs);
+  for (let left = 2 * pairs; left > 0; left--) {
+    const bytes = cursor.skipText('metadata');
+    attributes.varint(bytes);
+    attributes.append(body, cursor.position - bytes, cursor.position);
+  }
+  const tags = isTagged ? ([] as string[]) : undefined;
+  for (let left = tags ? cursor.array('tags', body.length) : 0; left > 0; left--) tags?.push(cursor.text('tags'));
+  if (tags) writeTags(attributes, tags);
+  sink.varint(header.baseCounter);
+  sink.varint(header.actor);
+  sink.varint(header.timestampMs);
+  sink.varint(attributes.byteLength);
+  attributes.moveTo(sink);
+  sink.prefixed(data);
+  return { namespace, type, tags, parentId };
+}
+
+/** Reads a list of one distinct text, and its absent index. */
+function readOnlyText(cursor: BodyCursor, likely?: string): string {
+  cursor.array('a column', 1);
+  const text = cursor.text('a column', likely);
+  cursor.skipNil();
+  return text;
+}
+
+function readOptionalText(cursor: BodyCursor, likely?: string): string | undefined {
+  if (cursor.skipNil()) return undefined;
+  cursor.array('a column', 2);
+  return readOnlyText(cursor, likely) || undefined;
+}
+
+/** Starts the sink with the flags and the attributes that precede the metadata. */
+function writeLeadingAttributes(
+  sink: ByteSink,
+  { parentId, type, contentType }: Pick<Event, 'parentId' | 'type' | 'contentType'>,
+  laterFlags: number,
+): void {
   const contentFlag = contentType === JSON_TYPE ? IS_JSON : CONTENT_TYPE;
-  let flags = (parentId ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0);
-  flags |= (metadata ? METADATA : 0) | (deliverAt ? DELIVER_AT : 0) | (tags ? TAGS : 0);
-  if (occurredAt !== undefined) flags |= OCCURRED_AT;
+  const flags = (parentId ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0) | laterFlags;
+  sink.clear();
   if (flags === 0) return;
   sink.varint(flags);
   if (parentId) {
@@ -78,16 +166,11 @@ function writeAttributes(sink: ByteSink, event: Event): void {
   }
   if (type) writeText(sink, type);
   if (contentType && contentFlag === CONTENT_TYPE) writeText(sink, contentType);
-  if (metadata) {
-    sink.varint(metadata.size);
-    for (const pair of metadata) for (const text of pair) writeText(sink, text);
-  }
-  if (deliverAt) sink.varint(deliverAt);
-  if (tags) {
-    sink.varint(tags.length);
-    for (const tag of tags) writeText(sink, tag);
-  }
-  if (occurredAt !== undefined) sink.varint(occurredAt - EARLIEST_OCCURRENCE_MS);
+}
+
+function writeTags(sink: ByteSink, tags: readonly string[]): void {
+  sink.varint(tags.length);
+  for (const tag of tags) writeText(sink, tag);
 }
 
 function writeText(sink: ByteSink, text: string): void {

@@ -17,7 +17,7 @@ import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
-import { finished } from './filled-stream.js';
+import { filled, finished } from './filled-stream.js';
 
 const EVENTS = 30_000;
 const PER_RECORD = 100;
@@ -119,6 +119,19 @@ test('globs that match most events scan the log once, and hardly use the index',
   const filter = { globs: ['/**/orders/**', '/sessions/*/ended'] };
   const { counters } = await cheaply(() => readWith(stream, { filter }), { blocks: 200, events: EVENTS });
   assert.deepEqual(counters, matching(filter));
+});
+
+test('a glob that matches all events of a few hundred names reads few of their copies', async () => {
+  const bulk = await filled(
+    (at) => ({ namespace: `/bulk/${at % 250}`, data: Buffer.alloc(1000, at) }),
+    2 ** 22,
+    10_000,
+  );
+  await bulk.cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  bulk.files.reads = 0;
+  const { counters } = await readWith(bulk.stream, { filter: { globs: ['/bulk/*'] }, packed: true });
+  assert.equal(counters.length, 10_000);
+  assert.ok(bulk.files.reads < 200, `read ${bulk.files.reads} blocks`);
 });
 
 test('tails, conditions and erasures find rare events without a scan', async () => {

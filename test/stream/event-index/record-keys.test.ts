@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, finish, seededRandom, term } from '../../../src/base/index.js';
+import type { NewEvent } from '../../../src/event/index.js';
+import { appendCommand, STREAM_KIND } from '../../../src/machine/stream/index.js';
+import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/component-keys.js';
+import { MemoryTable } from '../../../src/stream/event-index/memory-table.js';
+import { type IndexFormat, postingExtent } from '../../../src/stream/event-index/posting.js';
+import { RecordKeys } from '../../../src/stream/event-index/record-keys.js';
+import { addSingleEvent } from '../../../src/stream/event-index/single-event-keys.js';
+import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord } from '../../../src/wire/index.js';
+import { RandomInputs } from './scan-model.js';
+
+const data = Buffer.alloc(1);
+
+function recordOf(events: readonly NewEvent[]): LogRecord {
+  const command = appendCommand(actorId(300), { body: packBody(events) });
+  const { kind, eventCount, payloadBytes } = command;
+  const place = { firstCounter: EMPTY_LOG_TAIL.nextCounter, timestampMs: 1.7e12 };
+  const header = { kind, eventCount, payloadBytes, term: term(1), appendedMs: place.timestampMs };
+  return sealRecord(EMPTY_LOG_TAIL, header, (payload) => STREAM_KIND.write(payload, [command], place));
+}
+
+function postingsOf(add: (table: MemoryTable) => unknown, format: IndexFormat = 3): Map<string, string> {
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0, format);
+  const postings = new Map<string, string>();
+  add(table);
+  table.visitAdded(0, (key, bytes, start) =>
+    postings.set(key, bytes.toString('hex', start, postingExtent(bytes, start).end)),
+  );
+  return postings;
+}
+
+const grouped = (record: LogRecord, format?: IndexFormat) =>
+  postingsOf((table) => finish(new RecordKeys(record, table).adding()), format);
+
+test('a single event has the same postings with and without grouping', () => {
+  const draws = new RandomInputs(seededRandom(1));
+  let compared = 0;
+  for (const event of Array.from({ length: 30 }, () => draws.batch(2 ** 40)).flat()) {
+    const [record, format] = [
+      recordOf([{ ...event, occurredAt: draws.maybe(1000, 0.05) }]),
+      draws.pick([2, 3] as const),
+    ];
+    const single = postingsOf((table) => addSingleEvent(record, table), format);
+    if (single.size === 0) continue;
+    assert.deepEqual(single, grouped(record, format));
+    compared++;
+  }
+  assert.ok(compared > 300, `${compared} events were compared`);
+});
+
+test('component keys add few postings to a batch with an aggregate per event', () => {
+  const record = recordOf(Array.from({ length: 1000 }, (_, at) => ({ namespace: `/orders/${at}/placed`, data })));
+  assert.equal(grouped(record, 3).size - grouped(record, 2).size, 11);
+});
+
+test('a record with too many components is listed under one key instead', () => {
+  const record = recordOf(Array.from({ length: 2300 }, (_, at) => ({ namespace: `/${at}`.repeat(60), data })));
+  const older = grouped(record, 2);
+  assert.deepEqual(
+    [...grouped(record).keys()].filter((key) => !older.has(key)),
+    [UNLISTED_COMPONENTS],
+  );
+});
