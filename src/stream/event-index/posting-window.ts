@@ -138,11 +138,13 @@ export class PostingWindow {
     const [first] = sets;
     const hasComponents = part.format > 2;
     if (first?.namespaces !== undefined && hasComponents) {
-      if (await this.tryAdd(first, cursor, Math.min(keys, UNCOUNTED))) return true;
+      if (choice.manyNamesAfter !== part.after && (await this.tryAdd(first, cursor, UNCOUNTED))) return true;
+      choice.manyNamesAfter = part.after;
       const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
       if (found === undefined) return await this.addSet(first, cursor, keys);
-      // Names have their copies next to each other, so they are cheaper unless they outnumber the events.
-      const namesMax = Math.min(names, found.events);
+      // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
+      const isDense = lead === '' && found.events > Math.max(keys, eventsOf(part, this.span) / 2);
+      const namesMax = isDense ? 0 : Math.min(names, found.events);
       const isByName = namesMax > UNCOUNTED && (await hasAtMost(first, namesMax, cursor, this.query.slices));
       return await this.addSet(isByName ? first : setOf(found), cursor, Number.POSITIVE_INFINITY);
     }
@@ -246,6 +248,12 @@ export class PostingWindow {
     if (this.query.backwards) span.from = Math.max(span.from, index + 1);
     else span.to = Math.min(span.to, index - 1);
   }
+}
+
+/** Estimates the number of a part's events in a span. */
+function eventsOf({ after, tail, firstCounter }: IndexPart, { from, to }: Span): number {
+  const records = Math.min(to, tail.index) - Math.max(from - 1, after);
+  return ((tail.nextCounter - firstCounter) * records) / (tail.index - after);
 }
 
 function setOf({ keys }: CountedKeys): KeySet {

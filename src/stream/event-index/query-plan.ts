@@ -42,6 +42,8 @@ export function hasKey({ namespaces, patterns }: KeySet, key: string, shapes: Pa
 export interface Choice {
   readonly sets: readonly KeySet[];
   readonly components: ComponentPlan;
+  /** The `after` of the last part that had too many names, so that the next window need not try them again. */
+  manyNamesAfter?: number;
 }
 
 export interface QueryPlan {
