@@ -15,6 +15,8 @@ export const ALWAYS = [
   'test/cluster/compat/rolling-upgrade.',
   'test/cluster/compat/node-surface.',
   'test/compat/',
+  // The cost of every read on an aged store.
+  'test/operations/growth.',
   // The manual's examples, and this selection.
   'test/house/examples.',
   'test/house/sets.',

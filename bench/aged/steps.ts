@@ -80,6 +80,10 @@ export const STEPS = {
   async pages({ measure, client, node }) {
     for (const page of ['events?backwards=true&limit=50', 'namespaces?limit=50', 'namespaces/children?limit=50'])
       await measure(page, async () => ({ responseBytes: (await node.get(`/v1/streams/default/${page}`)).length }));
+    const tree = '/v1/streams/default/namespaces/children?limit=50&countLimit=1000';
+    // Releases before 0.5.0 reject the parameter.
+    if ((await node.get('/v1/openapi.json')).includes('countLimit'))
+      await measure("the console's tree", async () => ({ responseBytes: (await node.get(tree)).length }));
     await measure('50 latest events', () => counted(client.read({ glob: '/orders/**', latest: true, limit: 50 })));
   },
 

@@ -2,7 +2,7 @@ import type { TimeSlices } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
 import { ERASED_NAMESPACE, type NamespaceFilter } from '../../event/index.js';
 import type { NamespaceCount } from '../ports.js';
-import { keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
+import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
 import type { IndexPart, Span } from './posting.js';
 import { type EventCount, type Hidden, VisibleCounts } from './visible-counts.js';
 
@@ -46,7 +46,7 @@ export async function countNamespaces(
   const rows: NamespaceCount[] = [];
   let skipped = 0;
   for (const { from, end } of keyRangesOf(namespaces)) {
-    const first = from > start ? from : start;
+    const first = compareKeys(from, start) > 0 ? from : start;
     if (first >= end) continue;
     for (const head of heads)
       if (head.key !== undefined && head.key < first) head.key = await head.counts.cursor.seek(first);

@@ -158,7 +158,10 @@ class HiddenNames {
     const known = this.checked.get(oldest.key);
     const isKnown = known !== undefined && known.before > newest.last;
     const losses = isKnown ? known.losses : await this.check(oldest.key, cursor, POSTINGS_PER_LOOKUP * lookups, slices);
-    return losses?.reduce((sum, { index, count }) => (index >= oldest.index && index <= newest.index ? sum + count : sum), 0);
+    return losses?.reduce(
+      (sum, { index, count }) => (index >= oldest.index && index <= newest.index ? sum + count : sum),
+      0,
+    );
   }
 
   private async addNextPage(cursor: KeyCursor): Promise<boolean> {

@@ -1,0 +1,86 @@
+/** A read costs as much as its result: neither a longer history nor a pending purge may double its work. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { HTTP_PATHS, REQUESTS } from './growth-requests.js';
+import { type GrowthStore, openGrowthStore, type Work } from './growth-store.js';
+
+const COMMANDS = { small: 600, large: 6000 };
+/**
+ * Less work counts as this much, because it depends on where runs, leaves and segments happen to end. Finding an id or
+ * a time in the log reads up to 64 KiB, or about 200 records. A pass over the large store takes 10,000 of them.
+ * The bytes are those of full leaves, because the keys of the small store do not fill theirs.
+ */
+const NEGLIGIBLE: Work = { records: 128, blocks: 16, bytes: 16 * 8192 };
+
+/** These need the handshake of a second node. One reads no stream, and the other returns the records that it reads. */
+const PEER_CALLS = ['introduce', 'fetchRecords'];
+
+type Costs = Map<string, Work>;
+
+async function costsOf(store: GrowthStore): Promise<Costs> {
+  const costs: Costs = new Map();
+  const add = async (title: string, request: () => Promise<unknown>): Promise<void> => {
+    const failed = (cause: unknown) => Promise.reject(new Error(`${title}: ${cause}`, { cause }));
+    costs.set(title, await store.measure(() => request().catch(failed)));
+  };
+  for (const [name, requests] of Object.entries(REQUESTS))
+    for (const [title, request] of Object.entries(requests))
+      await add(`${name}, ${title}`, () => request(store, OPERATIONS[name]));
+  for (const path of HTTP_PATHS) await add(path, () => store.get(path));
+  return costs;
+}
+
+/** Describes each count that has more than doubled. */
+function growthOf(cause: string, before: Costs, after: Costs): string[] {
+  return [...before].flatMap(([title, work]) =>
+    Object.entries(after.get(title) ?? assert.fail(title))
+      .filter(([unit, count]) => count > 2 * Math.max(work[unit], NEGLIGIBLE[unit]))
+      .map(([unit, count]) => `${title}: ${count} ${unit} instead of ${work[unit]} with ${cause}`),
+  );
+}
+
+test('every read declares whether it grows with history, and has requests unless it does', () => {
+  for (const [name, { effect, growsWithHistory }] of Object.entries<Operation>(OPERATIONS)) {
+    assert.equal(
+      growsWithHistory !== undefined,
+      effect === 'read',
+      `only reads set growsWithHistory, all of them: ${name}`,
+    );
+    const hasRequests = Object.keys(REQUESTS[name] ?? {}).length > 0;
+    assert.equal(
+      hasRequests,
+      growsWithHistory === false && !PEER_CALLS.includes(name),
+      `update growth-requests.ts for ${name}`,
+    );
+  }
+});
+
+test('no other read does twice the work with ten times the history, or with a pending purge', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-growth-'));
+  context.after(() => rmSync(directory, { recursive: true, force: true }));
+  const measured: { plain: Costs; pending: Costs }[] = [];
+  for (const [size, commands] of Object.entries(COMMANDS))
+    await context.test(`the ${size} store answers every request`, async (inner) => {
+      const store = await openGrowthStore(inner, join(directory, size), commands);
+      const plain = await costsOf(store);
+      assert.equal((await store.client.erase({ tags: [store.shop.sampleTag] })).events, 6);
+      measured.push({ plain, pending: await costsOf(store) });
+      // The counts must be able to show growth.
+      const scan = await store.measure(() => store.call(OPERATIONS.readLog));
+      const listing = await store.measure(() => store.call(OPERATIONS.listNamespaces));
+      assert.ok(scan.records > commands && listing.blocks > commands / 50, JSON.stringify({ scan, listing }));
+    });
+  const [small, large] = measured;
+  assert.ok(small !== undefined && large !== undefined);
+  const growth = [
+    growthOf('ten times the history', small.plain, large.plain),
+    growthOf('ten times the history, during a pending purge', small.pending, large.pending),
+    growthOf('a pending purge in the small store', small.plain, small.pending),
+    growthOf('a pending purge in the large store', large.plain, large.pending),
+  ];
+  assert.ok(growth.flat().length === 0, growth.flat().join('\n'));
+});
