@@ -39,7 +39,7 @@ for (const [kind, counters] of [
   ['records', [3, 40]],
   ['events', [1, 4, 5, 8, 9, 12, 13]],
 ] as const)
-  test(`a scan returns ${kind} if ${counters.length} of 20 records have added tags, and changes only the tags`, async () => {
+  test(`a scan returns ${kind} if ${counters.length} of 20 records have added tags`, async () => {
     const records = recordsOf(20);
     const links: Links = new Map(counters.map((counter) => [counter, ['a']]));
     const reader = { between: async () => links } as unknown as LinkReader;

@@ -5,12 +5,12 @@ import { hasValidChecksum, TRAILER_BYTES, UNCOMPRESSED } from './table-check.js'
 
 /** Up to this size, decompressing takes less time than a round trip through the thread pool. */
 const INLINE_BYTES = 320 * 1024;
-/** An external buffer would be freed only in a later event loop iteration. */
-const SNAPPY_OPTIONS = { copyOutputData: true };
+/** An external buffer costs more than copying a small result. */
+const COPIED = { copyOutputData: true };
 
 /**
  * Verifies and decompresses adjacent table blocks, whose `sizes` include their trailers. Stops before a corrupt block,
- * or once it has `maxBytes`.
+ * or once it has `maxBytes`. May overwrite `stored`.
  *
  * A Snappy stream is its decompressed length, followed by elements that refer back only by distance. The elements of
  * several streams therefore form one stream, which needs one native call and one buffer instead of one per 4 KiB.
@@ -37,7 +37,10 @@ export async function openBlocks(stored: Buffer, sizes: readonly number[], maxBy
     }
     offset += size;
   }
-  const joined = elements.length === 0 ? stored : await decompress(elements, joinedBytes);
+  if (elements.length === 0) return blocks as Buffer[];
+  const space = elements.length === blocks.length ? stored.subarray(0, offset) : Buffer.allocUnsafe(offset);
+  const stream = joinInto(space, elements, joinedBytes);
+  const joined = (joinedBytes <= INLINE_BYTES ? uncompressSync(stream, COPIED) : await uncompress(stream)) as Buffer;
   let end = 0;
   return blocks.map((block) => {
     if (typeof block !== 'number') return block;
@@ -46,9 +49,14 @@ export async function openBlocks(stored: Buffer, sizes: readonly number[], maxBy
   });
 }
 
-async function decompress(elements: readonly Uint8Array[], length: number): Promise<Buffer> {
-  const prefix = new ByteSink();
+/** Fills `space` from its end, so it may hold the elements themselves. Their trailers leave room for the length. */
+function joinInto(space: Buffer, elements: readonly Uint8Array[], length: number): Buffer {
+  const prefix = new ByteSink(8);
   prefix.varint(length);
-  const stream = Buffer.concat([prefix.bytes, ...elements]);
-  return (await (length <= INLINE_BYTES ? uncompressSync : uncompress)(stream, SNAPPY_OPTIONS)) as Buffer;
+  let start = space.length;
+  for (const piece of [prefix.bytes, ...elements].reverse()) {
+    start -= piece.length;
+    space.set(piece, start);
+  }
+  return space.subarray(start);
 }

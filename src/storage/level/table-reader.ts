@@ -19,7 +19,7 @@ interface TableLayout {
 /** LevelDB closes a block at 4 KiB, so a much larger one holds a single large record and is not worth keeping. */
 const KEPT_BLOCK_BYTES = 8 * 1024;
 /** Blocks also hold keys, and their compression varies. Reading this much more usually saves a second read. */
-const READ_MARGIN = 1.125;
+const READ_MARGIN = 1.0625;
 
 /**
  * Reads the tables of a closed database. Opening it in LevelDB would verify every block and rewrite the manifest, and
