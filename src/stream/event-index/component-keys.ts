@@ -81,6 +81,11 @@ export function componentKeysOf(namespace: string, tagNames: string): string[] {
   return keys;
 }
 
+/** Whether a key belongs to the last word of its names. */
+export function isKindKey(key: string): boolean {
+  return key.charCodeAt(0) === KEY_KINDS.component && key.charCodeAt(5) + 1 === key.charCodeAt(7);
+}
+
 function shortHash(hash: number): number {
   return 1 + ((hash >>> 1) % 255);
 }

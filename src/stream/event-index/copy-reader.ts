@@ -1,6 +1,7 @@
 import { andThen } from '../../async/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
 import type { EventRow } from '../../wire/index.js';
+import { isKindKey } from './component-keys.js';
 import { namespaceKeyIn } from './id-pages.js';
 import { isLinkKey, linkKey, passIn, textOf } from './keys.js';
 import { type Found, pageAt, rowOf, rowsIn } from './point-lookup.js';
@@ -17,9 +18,12 @@ export class CopyReader {
     this.namespaces = namespaces;
   }
 
-  /** Skips the ids of other namespaces. Returns undefined if the posting's record must be read from the log. */
+  /** Tests the names behind ids and component keys. Returns undefined if the record must be read from the log. */
   copiesOf(posting: Posting): Found<EventRow[]> {
-    if (posting.form === FORMS.rows) return rowsIn(posting);
+    if (posting.form === FORMS.rows) {
+      const rows = rowsIn(posting);
+      return isKindKey(posting.key) ? rows.filter(({ namespace }) => this.namespaces.matches(namespace)) : rows;
+    }
     if (posting.form === FORMS.log) return undefined;
     return posting.count === 1 ? this.byId(posting, posting.first) : this.byIds(posting);
   }

@@ -10,7 +10,7 @@ import {
   writeRow,
   writeRowNamespace,
 } from '../../wire/index.js';
-import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.js';
+import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
 import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
@@ -42,6 +42,8 @@ const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
 /** This many names of a record keep the keys of their ids before they share a template, so that few templates exist. */
 const UNSHARED_NAMES = 8;
 const TESTED_TEMPLATES = 8;
+/** The kinds that are rare in a record are copied under their last word too, up to this fraction of its bytes. */
+const RARE_SHARE = 1 / 8;
 /** Reading this many events by their ids costs less than reading even a small record. */
 export const FEW_IDS = 4;
 /** Reading an event by its id costs about as much as reading this much of a record. */
@@ -137,10 +139,27 @@ export class RecordKeys {
     const typeIds = this.sink.tagNames === undefined ? idsMax : fewIds;
     for (const events of this.types.values()) if (this.isDue(this.list(events, typeIds))) yield;
     for (const events of this.parents.values()) if (this.isDue(this.list(events, fewIds))) yield;
+    yield* this.addingComponents(fewIds);
+  }
+
+  private *addingComponents(idsMax: number): Work<void> {
+    const { record } = this;
     if (this.components.size > COMPONENT_KEYS_MAX) {
       const all = consecutive(record.firstCounter, record.eventCount);
       writeIdsPosting(this.sink.open(UNLISTED_COMPONENTS), { index: record.index, form: FORMS.log }, all, this.actorOf);
-    } else for (const events of this.components.values()) if (this.isDue(this.list(events, fewIds))) yield;
+      return;
+    }
+    let freeBytes = RARE_SHARE * this.eventBytes;
+    for (const events of this.components.values()) {
+      const { key, counters } = events;
+      const isRare = counters.length <= LOG_SHARE * record.eventCount && isKindKey(key) && counters.every(this.hasCopy);
+      const bytes = isRare ? counters.reduce((sum, counter) => sum + this.namespaceOf(counter).bytes, 0) : undefined;
+      if (bytes !== undefined && bytes <= freeBytes) {
+        this.copy(events, true);
+        freeBytes -= bytes;
+      } else this.list(events, idsMax);
+      if (this.isDue(events)) yield;
+    }
   }
 
   private *grouping(): Work<void> {
@@ -322,10 +341,12 @@ export class RecordKeys {
     return events;
   }
 
-  private readonly hasCopy = (counter: number): boolean => {
+  private readonly hasCopy = (counter: number): boolean => this.namespaceOf(counter).isCopied;
+
+  private namespaceOf(counter: number): KeyEvents {
     const batch = this.batchOf(counter);
-    return namespaceAt(batch, counter - batch.stored.header.baseCounter).isCopied;
-  };
+    return namespaceAt(batch, counter - batch.stored.header.baseCounter);
+  }
 
   private readonly actorOf = (counter: number): number => this.batchOf(counter).stored.header.actor;
 
