@@ -123,7 +123,7 @@ const READS: readonly (readonly [Read, count: number])[] = [
   [{ filter: { where }, last: 801 }, 801],
   [{ filter: { where, types: ['even'], exclude: ['/*/0'] }, takesEncoded: true }, 540],
   [{ filter: { where, globs: ['/a/*'] }, backwards: true }, 450],
-  [{ filter: { where, globs: ['/a/[12]?'] }, backwards: true }, 180],
+  [{ filter: { where, globs: ['/a/1?', '/a/2?'] }, backwards: true }, 180],
   [{ filter: { where }, scope: ['**/a/*'], takesEncoded: true }, 450],
 ];
 

@@ -41,6 +41,7 @@ const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
 const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
 /** This many names of a record keep the keys of their ids before they share a template, so that few templates exist. */
 const UNSHARED_NAMES = 8;
+const BULK_EVENTS_PER_NAME = 32;
 const TESTED_TEMPLATES = 8;
 /** The kinds that are rare in a record are copied under their last word too, up to this fraction of its bytes. */
 const RARE_SHARE = 1 / 8;
@@ -100,6 +101,8 @@ export class RecordKeys {
   private readonly templates = new Map<string, Template>();
   /** The first templates that are shared. Testing them costs less than deriving the template of a name. */
   private readonly tested: { readonly template: Template; readonly has: (namespace: string) => boolean }[] = [];
+  /** Whether the current batch has so many events per name that each name may have a template. */
+  private isBulk = false;
   /** Set if all batches have the same actor. */
   private actor: number | undefined;
   private readonly tags = new Map<string, KeyEvents>();
@@ -170,6 +173,7 @@ export class RecordKeys {
       const body = yield* openingStoredBatch(stored);
       const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
       this.batches.push(batch);
+      this.isBulk = body.count >= BULK_EVENTS_PER_NAME * body.namespaces.length;
       const step = body.columns.tags === undefined ? EVENTS_AT_ONCE : EVENTS_AT_ONCE / COPIED_TAGS;
       for (let from = 0; from < body.count; from += step) {
         this.group(batch, from, Math.min(body.count, from + step));
@@ -219,7 +223,7 @@ export class RecordKeys {
 
   private sharedKeys(namespace: string, suffix: string): readonly KeyEvents[] | undefined {
     const template = this.templateOf(namespace);
-    if (template === undefined || ++template.names <= UNSHARED_NAMES) return undefined;
+    if (template === undefined || (++template.names <= UNSHARED_NAMES && !this.isBulk)) return undefined;
     const { key, names } = template;
     if (names === UNSHARED_NAMES + 1 && this.tested.length < TESTED_TEMPLATES)
       this.tested.push({ template, has: nameTestOf(key) });

@@ -43,8 +43,9 @@ class GlobInputs extends RandomInputs {
 
   events(): NewEvent[] {
     const shared = this.maybe(this.maybe(`/${SECRET}/#/paid`, 0.1) ?? this.template(), 0.5);
+    const only = this.maybe(this.nameOf(this.template()), 0.15);
     return Array.from({ length: this.pick([1, 1, 1, 3, 40, 120]) }, () => ({
-      namespace: this.maybe('/paid'.repeat(70), 0.001) ?? this.nameOf(shared ?? this.template()),
+      namespace: this.maybe('/paid'.repeat(70), 0.001) ?? only ?? this.nameOf(shared ?? this.template()),
       type: this.maybe(this.type(), 0.6),
       tags: this.maybe(this.tags(1 + this.below(2)), 0.7),
       data: Buffer.alloc(this.maybe(3000, 0.01) ?? 60),
