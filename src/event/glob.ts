@@ -12,7 +12,7 @@ export interface NamespaceFilter {
   /** @internal If set, every matching namespace matches one of these globs. */
   readonly globs?: readonly string[] | undefined;
   /** @internal Read it with `globListsOf`. */
-  readonly globLists?: () => (readonly string[])[];
+  globLists?(): (readonly string[])[];
   matches(namespace: string): boolean;
 }
 

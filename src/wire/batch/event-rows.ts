@@ -101,7 +101,7 @@ export function transcodeRow(
   cursor.array('it', body.length);
   cursor.number('version');
   cursor.number('count');
-  const namespace = readOnlyText(cursor);
+  const namespace = readSoleText(cursor);
   cursor.number('data lengths');
   const data = cursor.binary('data');
   const parent = cursor.skipNil() ? undefined : cursor.binary('parents');
@@ -136,7 +136,7 @@ export function transcodeRow(
 }
 
 /** Reads a list of one distinct text, and its absent index. */
-function readOnlyText(cursor: BodyCursor, likely?: string): string {
+function readSoleText(cursor: BodyCursor, likely?: string): string {
   cursor.array('a column', 1);
   const text = cursor.text('a column', likely);
   cursor.skipNil();
@@ -146,7 +146,7 @@ function readOnlyText(cursor: BodyCursor, likely?: string): string {
 function readOptionalText(cursor: BodyCursor, likely?: string): string | undefined {
   if (cursor.skipNil()) return undefined;
   cursor.array('a column', 2);
-  return readOnlyText(cursor, likely) || undefined;
+  return readSoleText(cursor, likely) || undefined;
 }
 
 /** Starts the sink with the flags and the attributes that precede the metadata. */

@@ -117,7 +117,7 @@ async function compare(stream: Stream, all: readonly Event[], draws: GlobInputs)
 }
 
 for (let seed = 1; seed <= scaled(2, 60); seed++)
-  test(`globs equal a scan across an upgrade, merges, added tags, erasures and retention, with seed ${seed}`, async () => {
+  test(`globs equal a scan across an upgrade, added tags, erasures and retention, with seed ${seed}`, async () => {
     const draws = new GlobInputs(seededRandom(seed));
     const { cluster, stream, files } = await filled(deposit, seed % 2 === 0 ? 16_384 : 65_536, 0, 2);
     const erased = new Set<number>();
