@@ -35,10 +35,10 @@ import { installStaged, stage } from './staging.js';
  * 4. Write the new incarnations into the markers and segment headers.
  * 5. Append the listed erasures and an ancestry record to each stream with a new incarnation.
  * 6. Append a configuration with only this node to each log, which commits all earlier records.
- * 7. Write the cluster id into the identity, and remove the plan.
- * 8. Write the missing checkpoints and indexes. If this is interrupted, the node does the rest when it starts.
+ * 7. Write the cluster id into the identity.
+ * 8. Write the missing checkpoints and indexes, and remove the plan.
  *
- * Steps 3 to 7 are idempotent, so an interrupted run restarts at step 3.
+ * Steps 3 to 8 are idempotent, so an interrupted run restarts at step 3.
  */
 
 export interface NodeOnDisk extends StoppedNodeAddress {
@@ -96,8 +96,8 @@ export async function completePlan(
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
   const entries = groupEntriesAmong(await node.disk.list(groupsPathOf(node.path)));
   await writeIdentity(node.path, withExpectedFiles(identity, entries), node.disk);
-  await removePlan(node.disk, node.path);
   await indexLogs({ ...node, identity: { ...untracked, clusterId, format: NEWEST_GUARD_FORMAT } }, onIndexed);
+  await removePlan(node.disk, node.path);
 }
 
 /**

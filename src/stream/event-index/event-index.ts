@@ -213,7 +213,9 @@ export class EventIndex implements BudgetUser {
   /** Whether writes outpace the index, so that new writes must {@link throttle}. */
   get isOverloaded(): boolean {
     const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
-    return (awaitsMerges || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
+    // Many small events take longer to index than their size suggests.
+    const isOutrun = this.debtBytes > LIMITS.indexSmallBytes && !this.isBuilding && this.lagsBy(1);
+    return (awaitsMerges || isOutrun || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
   }
 
   /** Delays one write. The delay is limited, so a stuck index cannot block writes. */
@@ -758,15 +760,17 @@ export class EventIndex implements BudgetUser {
       if ((log.leader !== log.self || this.isStalled) && this.isFarBehind) this.startBuild();
     } else if (this.isNearlyCurrent) {
       this.build = undefined;
+      // A restart would otherwise repeat the end of the build.
+      this.due.flush = true;
       this.updateCandidacy();
       this.due.compact = true;
       observer?.building(0);
     } else if (clock.nowMs() - this.reportedMs >= PROGRESS_MS) this.reportProgress();
   }
 
-  /** The margin below {@link isFarBehind} keeps leadership from moving back and forth. */
+  /** The margin below {@link isFarBehind} keeps leadership from moving back and forth. Links are slow. */
   private get isNearlyCurrent(): boolean {
-    return this.isOpen && !this.lagsBy(1 / 16);
+    return this.isOpen && !this.lagsBy(1 / 16) && this.links.lastIndex <= this.indexedThrough;
   }
 
   private reportProgress(): void {

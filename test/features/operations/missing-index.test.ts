@@ -18,6 +18,7 @@ const SMALL_LIMITS = {
   indexWaitRecords: 20,
   indexScanRecords: 8,
   indexWaitMs: 100,
+  indexThrottleMs: 0,
   leaderReturnMs: 0,
   leaderReturnCheckMs: 20,
 };
@@ -189,8 +190,10 @@ test(
     const client = cluster.client({ hosts: [leader.address] });
     await fill(client);
     await command(client, 0);
+    const throttle = context.mock.method(EventIndex.prototype, 'throttle');
     builds.hold(leader);
     await fill(client);
+    assert.ok(throttle.mock.callCount() > 0);
     const scans = context.mock.method(Search.prototype, 'scan');
     const { readWaitMs } = LIMITS;
     Object.assign(LIMITS, { readWaitMs: LIMITS.indexTickMs });
