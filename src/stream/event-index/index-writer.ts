@@ -1,5 +1,5 @@
 import { runSliced } from '../../async/index.js';
-import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import { type Ancestry, StreamMachine } from '../../machine/stream/index.js';
 import { type GroupLog, systemClock } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail } from '../../wire/index.js';
@@ -17,8 +17,8 @@ export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 
 }
 
 /**
- * Indexes a log that no node serves yet, as part of a restore or a repair. If the index cannot be written, it stops
- * without an error, because the log matters more. The node then builds the rest.
+ * Indexes a log that no node serves yet, as part of a restore or a repair. If the index cannot be written or a
+ * record cannot be decoded, it stops without an error, because the log matters more. The node builds the rest.
  */
 export class IndexWriter {
   private readonly log: UnservedLog;
@@ -83,7 +83,7 @@ export class IndexWriter {
       await step(this.tree);
     } catch (error) {
       this.failure = error;
-      if (!(error instanceof IndexFault)) throw error;
+      if (!(error instanceof IndexFault || error instanceof FlotillaError)) throw error;
     }
   }
 
