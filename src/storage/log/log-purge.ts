@@ -77,8 +77,9 @@ export class LogPurge implements StoredPurge {
     }
     purge.through = stored.through;
     purge.witnesses = witnesses;
-    if (witnesses.some((each, at) => each !== retained[at]) && node.hasSpaceFor(0))
-      await purge.store({ ...stored, witnesses });
+    // The free space is not known yet. If the write fails, the old file stays valid, and the next start tries again.
+    if (witnesses.some((each, at) => each !== retained[at]))
+      await purge.store({ ...stored, witnesses }).catch(() => undefined);
     return purge;
   }
 

@@ -31,8 +31,8 @@ const SEGMENT_BYTES = 1000;
 const SEGMENTS = 6;
 const LAST = logIndex(SEGMENTS + 1);
 
-const openWithoutScrub = (t: TestContext, dir: string, disk = nodeDisk) =>
-  openNode(t, dir, SEGMENT_BYTES, disk, { clock: steppedScrub().clock });
+const openWithoutScrub = (t: TestContext, dir: string) =>
+  openNode(t, dir, SEGMENT_BYTES, nodeDisk, { clock: steppedScrub().clock });
 
 /** Creates a stopped node with one record in each segment. */
 async function filledNode(t: TestContext): Promise<string> {
@@ -70,7 +70,8 @@ async function start(t: TestContext, dir: string) {
   const [files, databases, readers] = (['readFile', 'openDatabase', 'openReader'] as const).map(
     (name) => t.mock.method(disk, name).mock,
   );
-  const node = await openWithoutScrub(t, dir, disk);
+  // A node measures its free space only after it has opened its storage.
+  const node = await openNode(t, dir, SEGMENT_BYTES, disk, { isDiskOk: () => false });
   const purgedThrough = node.storage.group(GROUP).purge?.through;
   await node.close();
   const checkpoints = files.calls.filter((call) => basename(call.arguments[0]) === 'checkpoint').length;
