@@ -589,6 +589,7 @@ export class EventIndex implements BudgetUser {
     );
     if (this.isStopped) return;
     this.tree = tree;
+    if (tree.corruption !== undefined) this.options.observer?.discarded(tree.corruption);
     const isBusy = (): boolean => clock.nowMs() - this.usedMs < LIMITS.indexTickMs;
     const shared = { folder: stored.indexFolder, budget, logPurgedThrough };
     this.rebuild.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });

@@ -38,7 +38,8 @@ export async function findIndexFault(files: IndexReader, index: CheckedIndex): P
   return undefined;
 }
 
-async function faultOf(check: () => Promise<unknown>): Promise<IndexFault | undefined> {
+/** Returns the corruption that a check finds, and rethrows other errors. */
+export async function faultOf(check: () => Promise<unknown>): Promise<IndexFault | undefined> {
   try {
     await check();
     return undefined;

@@ -41,6 +41,8 @@ export interface Rewrite {
   /** Limits the concurrent merges on the node. */
   readonly queue: Semaphore;
   readonly signal: AbortSignal;
+  /** Whether requests wait for the result. It then avoids the merge thread, which has a low priority. */
+  readonly isAwaited?: boolean;
 }
 
 /**
@@ -106,6 +108,11 @@ export class IndexTree {
   /** The names of all files in use. */
   get fileNames(): string[] {
     return [...this.store.used];
+  }
+
+  /** Set if opening the tree found a corrupt manifest or header, and so dropped that run and those after it. */
+  get corruption(): string | undefined {
+    return this.store.corruption;
   }
 
   /** Oldest first. */
@@ -184,7 +191,7 @@ export class IndexTree {
     const omitsTagNames = inputs.some((run) => run.omitsTagNames);
     const header = { ...coverageOf({ ...oldest, after, tail, purgedThrough, omitsTagNames }), isStaged };
     const job = { inputs: inputs.map(({ files }) => files.map(({ entry }) => entry)), removedThrough };
-    const write = (target: RunTarget): Promise<FileEntry[]> => this.runJob({ ...target, ...job }, rewrite.signal);
+    const write = (target: RunTarget): Promise<FileEntry[]> => this.runJob({ ...target, ...job }, rewrite);
     return this.locking(replaced, () =>
       rewrite.queue.run(async () =>
         this.replace(replaced, await this.store.create(header, plainBytesOf(inputs), write)),
@@ -204,6 +211,13 @@ export class IndexTree {
       });
       await this.replace([run], repaired);
     });
+  }
+
+  rewriteManifest(run: Run): Promise<void> {
+    const header = { ...coverageOf(run), isStaged: run.isStaged, awaitsCompression: run.awaitsCompression };
+    return this.locking([run], async () =>
+      this.replace([run], await this.store.create(header, 0, async () => run.files)),
+    );
   }
 
   /** Returns a promise to await if a merge, a purge or a repair is working on one of these runs. */
@@ -256,6 +270,9 @@ export class IndexTree {
     const { isStaged, awaitsCompression } = run;
     const header = { ...coverageOf(run), after, purgedThrough: whole.through, isStaged, awaitsCompression };
     const bytes = [...rewritten].reduce((sum, { entry }) => sum + entry.plainBytes, 0);
+    // A rebuild that has run out of space would otherwise block the purge indefinitely.
+    if (!this.options.folder.hasSpaceFor(bytes))
+      await this.unstage(this.staged.filter((each) => !this.locks.has(each)));
     const share = bytes > LIMITS.indexLargeMergeBytes ? LIMITS.indexPurgeShare : 1;
     const write = async (target: RunTarget): Promise<(FileEntry | RunFile)[]> => {
       const files: (FileEntry | RunFile)[] = [];
@@ -265,7 +282,7 @@ export class IndexTree {
         else {
           const output = run.format === 2 ? target.output : `${target.output}${at}-`;
           const job = { ...target, output, fileBytes: ONE_FILE, inputs: [[file.entry]], removedThrough, purge, share };
-          files.push(...(await this.runJob(job, signal, bytes)));
+          files.push(...(await this.runJob(job, { signal }, bytes)));
         }
       }
       return files;
@@ -285,12 +302,12 @@ export class IndexTree {
   /** `bytes` is the size of the work that the job is a part of. */
   private async runJob(
     job: MergeJob,
-    signal: AbortSignal,
+    { signal, isAwaited }: Pick<Rewrite, 'signal' | 'isAwaited'>,
     bytes = job.inputs.flat().reduce((sum, { plainBytes }) => sum + plainBytes, 0),
   ): Promise<FileEntry[]> {
     const { folder, budget } = this.options;
     if (signal.aborted) throw new IndexFault('unavailable', 'the merge was stopped');
-    const inThread = bytes >= THREAD_MERGE_BYTES ? folder.mergeInThread : undefined;
+    const inThread = bytes >= THREAD_MERGE_BYTES && !isAwaited ? folder.mergeInThread : undefined;
     return await (inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices));
   }
 

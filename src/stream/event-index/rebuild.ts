@@ -6,7 +6,7 @@ import { FileRepair } from './file-repair.js';
 import { IndexFault } from './folder.js';
 import type { IndexTree, Rewrite, TreeOptions } from './index-tree.js';
 import { MemoryTable } from './memory-table.js';
-import { runsToMerge } from './merge-policy.js';
+import { plainBytesOf, runsToMerge } from './merge-policy.js';
 import { fillTable, type Reindexing, tailAt } from './reindexing.js';
 import type { Run } from './run.js';
 import type { RunFile } from './run-file.js';
@@ -36,6 +36,8 @@ export class Rebuilder {
   private table: MemoryTable | undefined;
   /** The corrupt files that cannot be replaced alone. */
   private readonly inseparable = new WeakSet<RunFile>();
+  /** The runs whose manifest is intact only in memory. */
+  private readonly lostManifests = new WeakSet<Run>();
 
   constructor(tree: IndexTree, options: RebuildOptions) {
     this.tree = tree;
@@ -45,6 +47,7 @@ export class Rebuilder {
   /** Whether {@link step} has work to do. After a restart, a run may cover records that are not applied yet. */
   get isDue(): boolean {
     const { target } = this;
+    if (this.runWithLostManifest !== undefined) return true;
     return target === undefined
       ? this.tree.staged.length > 0
       : target.tail.index <= this.options.log.state.appliedIndex;
@@ -67,7 +70,12 @@ export class Rebuilder {
   /** Schedules the rebuild of a file. Returns undefined if only a rebuild of the whole index can replace it. */
   noteCorrupt(name: string | undefined): 'new' | 'known' | undefined {
     const { runs, staged, format } = this.tree;
-    for (const { files, corrupt } of format === 2 ? [] : [...runs, ...staged]) {
+    for (const run of format === 2 ? [] : [...runs, ...staged]) {
+      const { files, corrupt } = run;
+      if (run.format === 3 && run.name === name) {
+        this.lostManifests.add(run);
+        return 'new';
+      }
       const file = files.find((each) => each.name === name);
       if (file === undefined) continue;
       if (corrupt.has(file)) return 'known';
@@ -78,8 +86,9 @@ export class Rebuilder {
   }
 
   async step(rewrite: Rewrite): Promise<unknown> {
-    const { tree, target } = this;
-    const { log, folder, tableBytes } = this.options;
+    const { tree, target, runWithLostManifest: lost } = this;
+    if (lost !== undefined) return await (tree.lockOf([lost]) ?? tree.rewriteManifest(lost));
+    const { log, tableBytes } = this.options;
     const useful = tree.runs.flatMap((run) => (isCorrupt(run) || run.format < tree.format ? this.stagedFor(run) : []));
     const useless = tree.staged.filter((run) => !useful.includes(run));
     if (target === undefined || useless.length > 0) return await (tree.lockOf(useless) ?? tree.unstage(useless));
@@ -87,15 +96,27 @@ export class Rebuilder {
     const staged = this.stagedFor(target);
     const [file, ...others] = target.corrupt;
     const isSeparable = file !== undefined && others.length === 0 && target.format === 3 && !this.inseparable.has(file);
-    // A rebuild that could not finish must not take the space that appends need.
-    if (!folder.hasSpaceFor(isSeparable ? tableBytes : target.plainBytes + (staged.length > 0 ? 0 : target.bytes)))
-      throw new IndexFault('unavailable', 'the disk has too little space to rebuild a part of the index');
+    this.requireSpace(isSeparable ? tableBytes : bytesToRebuild(target, staged));
     if (isSeparable) return await (tree.lockOf([target]) ?? this.repairFile(target, file, rewrite));
+    const merging = { ...rewrite, isAwaited: isCorrupt(target) };
     if (staged.at(-1)?.tail.index === target.tail.index)
-      return await (tree.lockOf([target, ...staged]) ?? tree.merge(staged, rewrite, target));
+      return await (tree.lockOf([target, ...staged]) ?? tree.merge(staged, merging, target));
     const inputs = runsToMerge(staged, { removedThrough: 0, isQuiet: false, isBuilding: true, isAllowed: () => true });
-    if (inputs.length > 0) return await (tree.lockOf(inputs) ?? tree.merge(inputs, rewrite));
+    if (inputs.length > 0) return await (tree.lockOf(inputs) ?? tree.merge(inputs, merging));
     return await this.queue.run(() => this.stageNext(target, staged.at(-1)?.tail.index ?? target.after, rewrite));
+  }
+
+  /** A rebuild that could not finish must not take the space that appends need. */
+  private requireSpace(bytes: number): void {
+    if (this.options.folder.hasSpaceFor(bytes)) return;
+    const work = this.isRepairing ? 'repair' : 'conversion';
+    const space = `${Math.ceil(bytes / 2 ** 20)} MiB of free disk space`;
+    throw new IndexFault('unavailable', `the index ${work} needs at least ${space} above --min-free-space`);
+  }
+
+  private get runWithLostManifest(): Run | undefined {
+    const isLost = (run: Run): boolean => this.lostManifests.has(run);
+    return this.tree.runs.find(isLost) ?? this.tree.staged.find(isLost);
   }
 
   /** Conversion starts with the newest run, because merges skip all runs before an unconverted one. */
@@ -181,6 +202,11 @@ export class Rebuilder {
 
 function isCorrupt({ corrupt }: Run): boolean {
   return corrupt.size > 0;
+}
+
+/** The space for the final merge, and before the start also for its inputs. */
+function bytesToRebuild({ bytes, plainBytes }: Run, staged: readonly Run[]): number {
+  return staged.length === 0 ? plainBytes + bytes : Math.max(plainBytes, plainBytesOf(staged));
 }
 
 const SLICE_MS = 2;

@@ -1,5 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { type FileEntry, IndexFault, type IndexFolder, type RunTarget } from './folder.js';
+import { faultOf } from './index-check.js';
 import { compareRuns, coverageOf, encodeManifest, isRunName, Run, type RunHeader, runName } from './run.js';
 import { type BlockCache, RunFile } from './run-file.js';
 
@@ -15,6 +16,8 @@ const TEMPORARY = '.tmp';
 export class RunStore {
   /** The names of all files that belong to runs in use. */
   readonly used = new Set<string>();
+  /** Why {@link load} skipped a run, if it did. */
+  corruption: string | undefined;
   private readonly folder: IndexFolder;
   private readonly cache: BlockCache;
   /** The prefixes of the files that are being written. */
@@ -27,12 +30,15 @@ export class RunStore {
     this.cache = cache;
   }
 
-  /** Opens all runs, keeps those that `choose` returns, and deletes every other file. */
+  /** Opens all intact runs, keeps those that `choose` returns, and deletes every other file. */
   async load(choose: (sorted: readonly Run[]) => Promise<Run[]>): Promise<Run[]> {
     const names = await this.folder.list();
     const marks = names.filter((name) => name.endsWith('.purged'));
     const found: Run[] = [];
-    for (const name of names) if (isRunName(name)) found.push(await Run.open(this.folder, name, this.cache));
+    for (const name of names.filter(isRunName)) {
+      const fault = await faultOf(async () => found.push(await Run.open(this.folder, name, this.cache)));
+      this.corruption ??= fault?.message;
+    }
     for (const run of found) run.purgedThrough = Math.max(run.purgedThrough, ...marks.map((name) => markOf(run, name)));
     const runs = await choose(found.sort(compareRuns));
     for (const name of runs.flatMap(namesOf)) this.used.add(name);

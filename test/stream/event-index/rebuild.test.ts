@@ -2,17 +2,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { ERASED_NAMESPACE } from '../../../src/event/index.js';
+import { compileGlob, ERASED_NAMESPACE } from '../../../src/event/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { KEY_KINDS } from '../../../src/stream/event-index/keys.js';
 import { WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { aggregate, allowFormat, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
-import { addRandomTags, compareWithScan, RandomInputs } from './scan-model.js';
+import { addRandomTags, compareWithScan, RandomInputs, scanAll } from './scan-model.js';
 
 const TICKS_MS = 3 * LIMITS.indexTickMs;
 const filesOf = (cluster: TestCluster) => cluster.node(1).storage.indexFiles(GROUP);
@@ -251,3 +252,112 @@ test('a node that does not know the cluster version yet keeps format 3', async (
   await append(cluster, deposit, 200);
   assert.deepEqual([await load(cluster, 1), namesIn(files, '.run')], [[2, 402], []]);
 });
+
+test('a conversion that runs out of space reports its need, and yields its pieces to a purge', async () => {
+  const { cluster, stream, files } = await filled(deposit, 4096, 1600, 2);
+  await cluster.advance(TICKS_MS);
+  const [{ bytes, plainBytes }] = treeOf(cluster).runs;
+  const stagedBytes = () => treeOf(cluster).staged.reduce((sum, run) => sum + run.bytes, 0);
+  Object.assign(stream.index['options'].stored.indexFolder, {
+    hasSpaceFor: (wanted: number) =>
+      wanted === 0 || namesIn(files, '.run').length > 1 || wanted <= bytes + plainBytes - stagedBytes(),
+  });
+  allowFormat(cluster, 3);
+  const failure = () => stream.index['rebuild']['failure'];
+  await cluster.advanceUntil('the conversion stalls', 10_000, () => failure() !== undefined);
+  const reported = failure();
+  await (await erase(cluster, 2))();
+  assert.deepEqual(await filesWith('/accounts/1/', files), []);
+  assert.match(reported, /needs at least 1 MiB of free disk space/);
+});
+
+test('a corrupt manifest does not cost the runs before it', async () => {
+  const { cluster, files } = await filled(deposit, 4096, 1600);
+  await cluster.advance(TICKS_MS);
+  await append(cluster, deposit, 100);
+  const [oldest, ...newer] = treeOf(cluster).runs;
+  files.files.get(newer[0].name).content.fill(1);
+  files.changes.length = 0;
+  await restart(cluster, 3);
+  assert.deepEqual(await finished(cluster, load(cluster, 1)), [2, 1602]);
+  await cluster.advanceUntil('the index is open', 5000, () => cluster.stream(1).index.isOpen);
+  assert.equal(files.changes.includes(`remove ${oldest.name}`), false);
+});
+
+test('a corrupt manifest of a converted piece does not cost the run that is serving', async () => {
+  const { cluster, files } = await halfConverted();
+  const runs = namesIn(files, '.run');
+  files.files.get(namesIn(files, '.staged')[0]).content.fill(1);
+  files.isFull = true;
+  await restart(cluster, 3);
+  assert.deepEqual([await finished(cluster, load(cluster, 1)), namesIn(files, '.run')], [[2], runs]);
+});
+
+test('an open index writes a corrupt manifest again without reading the log', async () => {
+  const { cluster, stream, storage, files } = await filled(deposit, 4096, 800);
+  await cluster.advance(TICKS_MS);
+  const scrub = () => finished(cluster, stream.index['scrub'](stream.index['options'].stored.indexFolder));
+  files.files.get(treeOf(cluster).runs[0].name).content.fill(1);
+  storage.readRequests = 0;
+  assert.match(await scrub(), /checksum mismatch/);
+  await cluster.advance(TICKS_MS);
+  assert.deepEqual([await scrub(), await load(cluster, 1), storage.readRequests], [undefined, [2], 0]);
+});
+
+test('listings leave out hidden events after repairs during a pending purge', async () => {
+  const { cluster, stream } = await filled((at) => deposit(at % 50), 4096, 800);
+  await cluster.advance(TICKS_MS);
+  await append(cluster, (at) => deposit(at % 50), 100);
+  const list = () => finished(cluster, toArray(stream.namespaces({ namespaces: compileGlob('/**'), after: '' })));
+  const [row, ...others] = await list();
+  const expected = [{ ...row, count: 17, first: { counter: 51, actor: 1 } }, ...others];
+  await erase(cluster, 1);
+  for (const at of [-1, 0, 0, 1, 2, 3]) {
+    assert.deepEqual(await list(), expected);
+    await repair(cluster, entriesOf(cluster).at(at).name);
+  }
+  assert.deepEqual([await list(), stream.group.redaction().counters.has(1)], [expected, true]);
+});
+
+test('a repair does not wait for the merge thread, which a busy machine starves', async () => {
+  const { cluster, stream } = await filled((at) => ({ ...deposit(at), data: Buffer.alloc(1500) }), 2 ** 20, 1600);
+  await cluster.advance(TICKS_MS);
+  assert.ok(treeOf(cluster).runs[0].plainBytes > 2 ** 20);
+  Object.assign(stream.index['options'].stored.indexFolder, { mergeInThread: () => new Promise(() => undefined) });
+  await erase(cluster, 1);
+  await repair(cluster, entriesOf(cluster)[0].name);
+  assert.deepEqual(await load(cluster, 1), [2]);
+});
+
+for (let seed = 1; seed <= scaled(2, 30); seed++)
+  test(`purges that overlap conversions and repairs remove exactly the erased events, with seed ${seed}`, async () => {
+    const draws = new RandomInputs(seededRandom(seed));
+    const { cluster, stream, files } = await filled(deposit, draws.pick([2048, 16_384]), 0, 2);
+    const counters: [number, number][] = [];
+    for (let round = 0; round < 5; round++) {
+      for (let record = 0; record < 3; record++) {
+        const batch = draws.batch(stream.state.nextCounter);
+        const marker = `SECRET${stream.state.nextCounter}!`;
+        Object.assign(batch[0], draws.pick([{ namespace: `/a/${marker}/b` }, { tags: [marker] }, { type: marker }]));
+        await finished(cluster, stream.submit(packBody(batch)));
+      }
+      if (draws.random() < 0.4) await addRandomTags(cluster, 1, draws);
+      const marked = (await scanAll(cluster, 1)).filter(({ namespace, tags, type }) =>
+        `${namespace}${tags}${type}`.includes('SECRET'),
+      );
+      const { counter } = draws.pick(marked).id;
+      if (round === seed % 3) allowFormat(cluster, 3);
+      await erase(cluster, counter);
+      counters.push([counter, counter]);
+      counters.sort(([left], [right]) => left - right);
+      const repairAndCompare = async () => {
+        const parts = entriesOf(cluster).filter(({ name }) => name.endsWith('.part'));
+        if (parts.length > 0) await repair(cluster, draws.pick(parts).name);
+        await compareWithScan(cluster, 1, draws);
+      };
+      if (draws.random() < 0.4) await repairAndCompare();
+      await finished(cluster, stream.index.purge({ through: stream.group.state.machine.erasureIndex, counters }));
+      assert.deepEqual(await filesWith(`SECRET${counter}!`, files), []);
+      await repairAndCompare();
+    }
+  });

@@ -160,7 +160,8 @@ export async function scanAll(cluster: TestCluster, actor: number): Promise<Even
     const added = addedTags.get(cluster)?.get(event.id.counter);
     if (added !== undefined) Object.assign(event, { tags: [...new Set([...(event.tags ?? []), ...added])].sort() });
   }
-  return events.filter(({ id }) => id.counter >= first.firstCounter);
+  const erased = (await group.redaction())?.counters;
+  return events.filter(({ id }) => id.counter >= first.firstCounter && !erased?.has(id.counter));
 }
 
 /** Runs each kind of query on a node and compares the results with a full scan. */
