@@ -132,10 +132,10 @@ export class Members {
     return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
   }
 
-  /** @internal Whether this replica started far behind a leader that it still hears from, and has not caught up. */
+  /** @internal Whether this replica started far behind and has not caught up. False for a voter without a leader. */
   get isCatchingUp(): boolean {
     const { core, state } = this.parts;
-    return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && this.isParticipating;
+    return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && (!this.votes || this.isParticipating);
   }
 
   /** Records the commit index of an append from the leader. */

@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { Replicator } from '../../../src/raft-group/log/replicator.js';
+import { Members } from '../../../src/raft-group/members.js';
 import { LeaderLocator } from '../../../src/service/routing/leader-locator.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
@@ -60,6 +61,10 @@ test(
     await cluster.start();
     const client = clientOf(cluster, joining);
     await assertServes(client);
+    // A busy learner can find its leader's heartbeats overdue.
+    const overdue = context.mock.getter(Members.prototype, 'isParticipating', () => false);
+    assert.equal((await toArray(client.read({ consistency: 'local' }))).length, ORDERS + 1);
+    overdue.mock.restore();
 
     release();
     await until('both nodes vote', async () => (await client.stream()).replicas.every(({ voter }) => voter));
