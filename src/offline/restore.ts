@@ -20,7 +20,7 @@ import {
   writeRestoreNotes,
 } from '../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
-import type { LevelStorage } from '../storage/index.js';
+import { type LevelStorage, PurgeProof } from '../storage/index.js';
 import { nodeDisk, pathExists } from '../storage/level/index.js';
 import { IndexWriter } from '../stream/event-index/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
@@ -234,12 +234,14 @@ async function writeStream(
   await storage.persist([{ group, records: [], hardState, ...snapshot }]);
   const log = storage.group(group);
   const indexWriter = new IndexWriter(log, before, 3);
+  const proof = new PurgeProof(log, snapshot.snapshot);
   try {
     const outcome = await restore.copy(async (records, state) => {
       const stored = storage.persist([{ group, records }]);
       const indexed = indexWriter.add(records, stored);
       await Promise.allSettled([stored, indexed]);
       await Promise.all([stored, indexed]);
+      proof.add(records);
       log.recordCommitIndex(tailAfterAll(before, records).index);
       // A segment starts only between two writes.
       const index = state.appliedIndex;
@@ -247,6 +249,7 @@ async function writeStream(
         await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
     });
     await indexWriter.finish();
+    await proof.finish(indexWriter);
     return outcome;
   } finally {
     await indexWriter.close();

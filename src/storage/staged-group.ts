@@ -6,6 +6,7 @@ import type { StreamStorage } from '../stream/index.js';
 import { EMPTY_LOG_TAIL } from '../wire/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
 import { unfinishedPathOf } from './log/index.js';
+import { PurgeProof } from './purge-proof.js';
 
 export interface StagingOptions {
   readonly disk: Disk;
@@ -29,6 +30,7 @@ export async function stageGroup(
   await disk.makeDirectory(groupsPath);
   const own = await open(groupsPath);
   let indexWriter: IndexWriter | undefined;
+  let proof: PurgeProof | undefined;
   const abandon = async (): Promise<void> => {
     await indexWriter?.close();
     await own.close();
@@ -44,10 +46,13 @@ export async function stageGroup(
       indexWriter ??=
         indexFormat && new IndexWriter(own.group(group), write.snapshot?.before ?? EMPTY_LOG_TAIL, indexFormat);
       await indexWriter?.add(write.records);
+      proof ??= indexWriter && new PurgeProof(own.group(group), write.snapshot);
+      proof?.add(write.records);
     },
     finish: () =>
       publish(async () => {
         await indexWriter?.finish();
+        if (indexWriter !== undefined) await proof?.finish(indexWriter);
         await indexWriter?.close();
         own.group(group).recordCommitIndex(lastIndex);
         await own.close();

@@ -5,9 +5,11 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.js';
+import { LogPurge } from '../../src/storage/log/log-purge.js';
 import { EventIndex, IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
 import { IndexTree } from '../../src/stream/event-index/index-tree.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
+import { until } from '../support/until.js';
 
 const ORDERS = 40;
 
@@ -76,5 +78,36 @@ test(
     node.start();
     await cluster.ready();
     assert.equal(await indexedByNode(cluster.client({ hosts: [node.address] })), 0);
+  }),
+);
+
+test(
+  'a restored stream is purged again only if its backup has data that an erasure removes',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    const indexedByNode = await fill(cluster, context);
+    const [{ dataDir }, node, client] = [cluster, cluster.node(1), cluster.client()];
+    const [purged, expired] = [join(dataDir, '../purged'), join(dataDir, '../expired')];
+    for (const directory of [purged, expired]) await backUp({ client, stream: 'default', directory });
+    await client.setStream({ maxEvents: 10 });
+    await until('events have expired', async () => (await node.dump()).length < ORDERS / 2);
+    await (await client.erase({ glob: '/orders/35/**' })).purged();
+    await backUp({ client, stream: 'default', directory: expired });
+
+    const purges = context.mock.method(LogPurge.prototype, 'purgeLog');
+    const purgesOf = async (stream: string): Promise<number> => {
+      for await (const erasure of cluster.client({ stream }).erasures()) await erasure.purged();
+      return purges.mock.callCount();
+    };
+    await restoreInto({ client, backupDirectory: purged, stream: 'copy' });
+    assert.equal(await purgesOf('copy'), 0);
+    await node.kill('SIGTERM');
+    rmSync(dataDir, { recursive: true });
+    await restoreFrom({ backupDirectory: purged, dataDir, actor: node.actor });
+    EventIndex.prototype.adding.mock.resetCalls();
+    await cluster.start();
+    assert.equal(await purgesOf('default'), 0);
+    assert.equal(await indexedByNode(cluster.client()), 0);
+    await restoreInto({ client: cluster.client(), backupDirectory: expired, stream: 'expired' });
+    assert.equal(await purgesOf('expired'), 1);
   }),
 );

@@ -69,6 +69,16 @@ export class IndexWriter {
     });
   }
 
+  /** Records that the finished index holds no erased data. Returns false if the index cannot be written. */
+  async markPurged(through: LogIndex): Promise<boolean> {
+    const { begin, budget } = this;
+    this.closing.abort();
+    await this.merging;
+    const rewrite = { removedThrough: begin.index, queue: budget.rewrites, signal: new AbortController().signal };
+    await this.attempt((tree) => tree.purge({ through, counters: [] }, rewrite, { begin }));
+    return this.failure === undefined;
+  }
+
   /** Abandons a running merge, which the node can repeat while it serves. */
   async close(): Promise<void> {
     this.closing.abort();

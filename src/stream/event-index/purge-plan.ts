@@ -1,4 +1,5 @@
 import type { TimeSlices } from '../../async/index.js';
+import { ERASED_NAMESPACE } from '../../event/index.js';
 import { type CounterRange, isIn } from '../../machine/stream/index.js';
 import { eventOfRow, type LogTail } from '../../wire/index.js';
 import { backReferenceRanges, referencedKey } from './back-references.js';
@@ -74,7 +75,8 @@ export class PurgePlan {
       if (page.index !== record.index) record = { index: page.index, namespaces: new Set() };
       for (let counter = page.first; page.start < page.end && counter <= page.last; counter++) {
         const key = isIn(counters, counter) ? namespaceKeyIn(page, counter) : undefined;
-        if (key === undefined) continue;
+        // A replica that copied a purged log has indexed only the blank.
+        if (key === undefined || key === ERASED_NAMESPACE) continue;
         this.add(page.key, page.index);
         if (!record.namespaces.has(key)) await this.addCopies(key, page.index);
         record.namespaces.add(key);
@@ -99,7 +101,6 @@ export class PurgePlan {
 
   private async addCopies(namespaceKey: string, index: number): Promise<void> {
     const posting = await firstPosting(this.cursor, namespaceKey, { from: index, to: index });
-    // A repaired page may name a blank whose copy an earlier purge has removed.
     for (const row of posting?.form === FORMS.rows ? rowsIn(posting) : []) {
       if (!isIn(this.purge.counters, row.counter)) continue;
       for (const key of keysOfEvent(eventOfRow(row))) await this.addIfListed(key, index);

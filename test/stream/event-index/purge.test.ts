@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { compileQuery, type NewEvent } from '../../../src/event/index.js';
+import { compileQuery, ERASED_NAMESPACE, type NewEvent } from '../../../src/event/index.js';
 import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
 import { BlockBuilder } from '../../../src/stream/event-index/block.js';
 import { FileWriter } from '../../../src/stream/event-index/file-writer.js';
@@ -257,4 +257,15 @@ testFormats('a purge removes expired events that a run still holds', async (form
   assert.notDeepEqual(await filesWithMarker(files), []);
   await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[1, 200]] }));
   assert.deepEqual(await filesWithMarker(files), []);
+});
+
+test('a purge rewrites no file for an event that was already a blank when it was indexed', async (t) => {
+  const blank = { namespace: ERASED_NAMESPACE, data: new Uint8Array(0) };
+  const { cluster, stream } = await filled(deposit, 4096, 600, 3);
+  const erased = stream.state.lastCounter + 1;
+  await finished(cluster, stream.appendOwn(actorId(1), [blank, ...Array.from({ length: 99 }, (_, at) => deposit(at))]));
+  await cluster.advance(IDLE_MS);
+  const encoded = t.mock.method(BlockBuilder.prototype, 'finish');
+  await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[erased, erased]] }));
+  assert.equal(encoded.mock.callCount(), 0);
 });
