@@ -11,6 +11,8 @@ export interface Waiter {
    * `forward`, it does not wait at all if another node can serve it.
    */
   readonly patience?: 'briefly' | 'forward' | undefined;
+  /** @internal The longest wait of a request. Default: `LIMITS.indexWaitMs`. */
+  readonly maxWaitMs?: number | undefined;
   /** @internal Frees reserved memory, which the work must reserve again after the wait. */
   unreserve?(): void;
 }

@@ -29,7 +29,9 @@ export const INDEX_LIMITS = {
   indexWaitRecords: 32 * 1024,
   indexWaitBytes: 64 * MiB,
   /** A request waits for a build that is expected to end within this time. Otherwise it is rejected. */
-  indexWaitMs: 5000,
+  indexWaitMs: 20_000,
+  /** The same if the client retries. It is below `clientOverdueMs`, after which the node would count as unreachable. */
+  indexRetriedWaitMs: 500,
   /** The requests that may wait for one index. */
   indexWaiters: 4096,
   /** A query scans up to this much of the log instead of waiting for the index. */
@@ -45,6 +47,8 @@ export const INDEX_LIMITS = {
   indexRuns: 48,
   /** The longest time for which the leader delays one batch for that reason. */
   indexThrottleMs: 1000,
+  /** The longest time for which a large batch waits for conditional appends that earlier batches have overtaken. */
+  overtakenLookupMs: 2000,
   /** An unused index frees its memory and files after this time. */
   indexIdleMs: 10_000,
   indexTickMs: 1000,

@@ -1,4 +1,4 @@
-import { runSliced, Semaphore, type TimeSlicer } from '../async/index.js';
+import { runSliced, Semaphore, type TimeSlicer, type Waiter } from '../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
 import {
   type AppendCondition,
@@ -135,12 +135,16 @@ export class ConditionLookup {
    * Looks up the facts that the leader needs to accept or reject a conditional append. `before` is the result of the
    * previous lookup. A follower skips the lookup, because it forwards the append.
    */
-  lookUp(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
+  lookUp(conditions: readonly AppendCondition[], before?: Guard, waiter = FORWARDABLE): Promise<Guard> {
     const { group, index } = this.options;
-    return index.limitScans(() => retryIfOvertaken(group, () => this.search(conditions, before)));
+    return index.limitScans(() => retryIfOvertaken(group, () => this.search(conditions, before, waiter)));
   }
 
-  private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
+  private async search(
+    conditions: readonly AppendCondition[],
+    before: Guard | undefined,
+    waiter: Waiter,
+  ): Promise<Guard> {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
     this.lastUsedIndex = state.appliedIndex;
@@ -159,9 +163,11 @@ export class ConditionLookup {
       before?.refusal === undefined && (before?.through ?? 0) >= state.machine.revisionIndex ? before : undefined;
     let brokenBy = known?.brokenBy;
     const seen = known?.through ?? 0;
-    for (const condition of conditions) brokenBy = later(await this.newestConflict(condition, seen, through), brokenBy);
+    for (const condition of conditions)
+      brokenBy = later(await this.newestConflict(condition, seen, through, waiter), brokenBy);
     // Retention may have removed a conflicting event during the search. Searching again rejects that condition.
-    if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
+    if (conditions.some(({ terms }) => this.isRemoved(terms.after)))
+      return await this.search(conditions, before, waiter);
     // An event that retention has removed is not a conflict. It is the newest match, so all other matches have been
     // removed too.
     const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
@@ -173,6 +179,7 @@ export class ConditionLookup {
     condition: AppendCondition,
     seen: number,
     through: LogIndex,
+    waiter: Waiter,
   ): Promise<NewestEvent | undefined> {
     const { group, index, events, slices } = this.options;
     const { afterCounter } = condition;
@@ -181,7 +188,7 @@ export class ConditionLookup {
     const start = afterCounter === 0 ? undefined : await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
     const withAddedTags = condition.items?.some(({ tags }) => tags.length > 0);
-    const options = { backwards: true, afterCounter, limit: 1, slices, withAddedTags, waiter: FORWARDABLE };
+    const options = { backwards: true, afterCounter, limit: 1, slices, withAddedTags, waiter };
     const search = new Search(index, condition, options);
     const step = async (to: LogIndex): Promise<[LogIndex, Pick<Event, 'id' | 'namespace'> | undefined]> => {
       const found = await search.next(from, to);

@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlicer } from '../async/index.js';
+import { runSliced, type TimeSlicer, type Waiter } from '../async/index.js';
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import { ERASED_NAMESPACE, type HashedKey, hashesOf, keysIn, producerIdOf, type StoredBatch } from '../event/index.js';
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
@@ -13,7 +13,7 @@ import {
   type PackedBody,
 } from '../wire/index.js';
 import { deadLettersIn } from './event-checks.js';
-import { type EventIndex, FORWARDABLE, type IndexView } from './event-index/index.js';
+import { type EventIndex, FORWARDABLE, type IndexView, RETRIED } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
 export interface KeyLookupOptions {
@@ -34,12 +34,12 @@ export class KeyLookup {
   }
 
   /** Looks up the facts that the leader needs to decide on a keyed batch. A follower only forwards the key. */
-  async claim(key: HashedKey, { body }: PackedBody): Promise<KeyClaim> {
+  async claim(key: HashedKey, { body }: PackedBody, waiter = FORWARDABLE): Promise<KeyClaim> {
     const { group, slices } = this.options;
     if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
     const through = group.state.appliedIndex;
-    const found = await this.search(hashesOf(key));
+    const found = await this.search(hashesOf(key), waiter);
     if (found === undefined || found.digest === digest || key.digest !== undefined)
       return { key, digest, through, found };
     const sent = await runSliced(slices, openingBody(body));
@@ -53,7 +53,7 @@ export class KeyLookup {
     await group.confirmReadIndex();
     const hashes = hashesOf({ hash, aliases });
     const [own, ...others] = hashes.map((each) => group.state.machine.producers.batch(producerIdOf(each), 1));
-    return own ?? (await this.search(hashes)) ?? others.find((use) => use !== undefined);
+    return own ?? (await this.search(hashes, RETRIED)) ?? others.find((use) => use !== undefined);
   }
 
   /**
@@ -98,7 +98,7 @@ export class KeyLookup {
   }
 
   /** Returns the use of the first hash that has one. Even without an index, it reads each record at most once. */
-  private search(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
+  private search(hashes: readonly Uint8Array[], waiter: Waiter): Promise<KeyUse | undefined> {
     const { group, index } = this.options;
     const search = async (): Promise<KeyUse | undefined> => {
       const { keys } = group.state.machine;
@@ -112,7 +112,7 @@ export class KeyLookup {
             const { tail } = view;
             return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
           };
-          const start = Math.max(from, (await index.query(to, startIn, FORWARDABLE)) ?? 0);
+          const start = Math.max(from, (await index.query(to, startIn, waiter)) ?? 0);
           for await (const [matched, use] of this.scan(hashes, logIndex(start), logIndex(to))) {
             uses[matched] ??= use;
             if (matched === position) break;

@@ -66,6 +66,8 @@ import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js
 import {
   EventIndex,
   type IndexFormat,
+  FORWARDABLE,
+  RETRIED,
   IndexNotReady,
   loadRows,
   Search,
@@ -73,6 +75,7 @@ import {
 } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { KeyLookup } from './key-lookup.js';
+import { OvertakenLookups } from './overtaken-lookups.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
@@ -133,6 +136,7 @@ export class Stream {
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
   private readonly validationQueue = new ValidationQueue();
+  private readonly overtaken: OvertakenLookups;
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
@@ -148,6 +152,7 @@ export class Stream {
     const { slices } = budget;
     this.group = group;
     this.options = options;
+    this.overtaken = new OvertakenLookups(options.clock);
     this.startedMs = clock.nowMs();
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     const observer = streamObserver?.index;
@@ -334,16 +339,23 @@ export class Stream {
     const sent = this.options.activeVersion.has(FEATURES.compression) ? batch.body : decompressBody(batch.body);
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
+    const waiter = stamp.producer === 0 ? FORWARDABLE : RETRIED;
     let guard: Guard | undefined;
+    /** Set after the log has overtaken a lookup. The batch then skips the queue, in which others wait for it. */
+    let overtaken: Partial<ValidatedBatch> | undefined;
     for (let tries = 1; ; tries++) {
       const missing = missingFeature(this.options.activeVersion, sent, batch);
-      const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
+      const validated: Partial<ValidatedBatch> =
+        overtaken ?? (missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {});
+      const { check, unplaced } = validated;
+      const hasPriority = overtaken !== undefined;
+      if (hasPriority) this.overtaken.count++;
       const body = check?.body ?? sent;
       try {
-        const claim = key && (await this.keys.claim(key, sent));
+        const claim = key && (await this.keys.claim(key, sent, waiter));
         if (conditions.length > 0) {
           const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
-          guard = recent ?? (await this.conditions.lookUp(conditions, guard));
+          guard = recent ?? (await this.conditions.lookUp(conditions, guard, waiter));
         }
         const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
         const proposed = propose(
@@ -356,13 +368,17 @@ export class Stream {
         // Leadership moved during a lookup, so the next attempt forwards the batch.
         const hasYielded = error instanceof IndexNotReady && error.forwardTo !== undefined;
         if (!(isOutdated || hasYielded) || tries === LIMITS.appendTries) throw error;
+        overtaken = error instanceof OutdatedGuard && guard?.skipsLookup !== true ? validated : undefined;
+      } finally {
+        if (hasPriority) this.overtaken.count--;
       }
     }
   }
 
   /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
   private mustQueue(body: PackedBody): boolean {
-    const mustWait = !this.validationQueue.isEmpty || this.isThrottled || hasSchedules(body.body);
+    const mustWait =
+      !this.validationQueue.isEmpty || this.isThrottled || this.overtaken.delays(body.count) || hasSchedules(body.body);
     return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
   }
 
@@ -370,15 +386,13 @@ export class Stream {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private validateQueued(
-    sent: PackedBody,
-    missing: Feature | undefined,
-  ): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
+  private validateQueued(sent: PackedBody, missing: Feature | undefined): Promise<ValidatedBatch> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
     return this.validationQueue.run(plainLengthOf(sent.body), async () => {
       if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
       if (this.isThrottled) await this.index.throttle(arrivedMs);
+      if (this.overtaken.delays(sent.count)) await this.overtaken.giveWay(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
       if (isScheduled) await requireFeature(this.options, FEATURES.scheduling, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
@@ -496,4 +510,9 @@ export class Stream {
     while (id === 0 || this.state.producers.get(id) !== undefined) id = (id + 1) % 2 ** 53;
     return id;
   }
+}
+
+interface ValidatedBatch {
+  readonly check: CheckedBatch;
+  readonly unplaced: UnplacedEvents | undefined;
 }

@@ -1,4 +1,4 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
@@ -164,7 +164,7 @@ export class RetryState {
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
     if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
-    const { retryAfterMs = 0 } = failure;
+    const retryAfterMs = this.delayAfter(failure);
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
       throw this.final(
         isNoResponse(this.bestFailure) ? unreachableError(hosts, this.bestFailure, this.timeLimitMs) : this.bestFailure,
@@ -175,6 +175,12 @@ export class RetryState {
     await pause(Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs)), [closing, signal, stop]);
     this.throwIfStopped();
     this.attemptStartMs = performance.now();
+  }
+
+  /** Unlike the delay of a rate limit, that of NOT_READY is an estimate, so a last attempt precedes the timeout. */
+  private delayAfter({ code, retryAfterMs = 0 }: FlotillaError): number {
+    const untilLastMs = this.leftMs - LIMITS.clientOverdueMs;
+    return code === 'NOT_READY' && untilLastMs > 0 ? Math.min(retryAfterMs, Math.ceil(untilLastMs)) : retryAfterMs;
   }
 
   /** Records a failure. If most addresses now belong to another cluster, as after a restore, waiting is pointless. */

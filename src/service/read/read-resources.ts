@@ -88,6 +88,8 @@ export class Reader implements TimeSlices {
   readonly signal: AbortSignal;
   /** @internal */
   patience: TimeSlices['patience'] = 'briefly';
+  /** @internal */
+  maxWaitMs: number | undefined;
   private readonly readResources: ReadResources;
   /** This reader's share of the memory budget for records. */
   private heldBytes = 0;

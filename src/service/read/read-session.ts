@@ -1,4 +1,4 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import { IndexNotReady, needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
@@ -35,6 +35,8 @@ export class ReadSession {
   async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
     const { plan, stream, reader, sink } = this.parts;
     reader.patience = 'forward';
+    // The TypeScript client, which asks for rows, retries until its timeout. Other callers wait until theirs.
+    reader.maxWaitMs = plan.rows || plan.tail ? LIMITS.indexRetriedWaitMs : Number.POSITIVE_INFINITY;
     if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;

@@ -103,6 +103,8 @@ export class EventIndex implements BudgetUser {
   /** Why the last attempt to update the index failed. Unlike a pause, it lasts until an attempt succeeds. */
   private failure: string | undefined;
   private build: BuildProgress | undefined;
+  /** The last record that the stored runs should cover. Any lag after it is due to recent writes, not to lost files. */
+  private expectedThrough: number;
   private readonly waits: IndexWaits;
   private readonly rebuild: RebuildStatus;
   /** Whether the index is closed, and has runs to convert once the cluster allows it. */
@@ -119,6 +121,7 @@ export class EventIndex implements BudgetUser {
     this.rebuild = new RebuildStatus(log, options.clock, options.observer, () => this.hasFailed);
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
+    this.expectedThrough = log.storedBytes < this.smallBytes ? 0 : Number.POSITIVE_INFINITY;
     this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
     stored.indexFolder.onScrub((files) => this.scrub(files));
   }
@@ -410,6 +413,7 @@ export class EventIndex implements BudgetUser {
       return;
     }
     this.debtBytes = tree.active.logBytes;
+    this.expectedThrough = tree.active.after;
     this.close();
     this.awaitsFormat = tree.format === 2 && tree.runs.length > 0;
     if (this.awaitsFormat) this.options.budget.use(this, 0);
@@ -596,7 +600,8 @@ export class EventIndex implements BudgetUser {
     this.due.compact = true;
     if (!this.isBehind) this.debtBytes = 0;
     this.failure = undefined;
-    if (this.isFarBehind) this.startBuild();
+    if (tree.tail.index < this.expectedThrough && this.isFarBehind) this.startBuild();
+    this.expectedThrough = 0;
   }
 
   private async extend(tree: IndexTree): Promise<void> {
@@ -693,6 +698,7 @@ export class EventIndex implements BudgetUser {
       this.startDueTasks();
     } else if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
+      this.expectedThrough = Number.POSITIVE_INFINITY;
       this.pauseReason = error.message;
       if (this.rebuilds >= REBUILDS_AWAITED) this.failure = error.message;
       // Pause longer after each rebuild, because a failing disk may corrupt every one of them.

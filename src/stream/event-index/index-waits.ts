@@ -46,6 +46,8 @@ interface Wait {
 
 /** The waiter for an append's lookups, and for other requests that have no reader. */
 export const FORWARDABLE: Waiter = { patience: 'forward' };
+/** The same for a caller that retries until its own timeout. */
+export const RETRIED: Waiter = { patience: 'forward', maxWaitMs: LIMITS.indexRetriedWaitMs };
 
 const CHECK_MS = 50;
 
@@ -112,14 +114,16 @@ export class IndexWaits {
     return error !== undefined;
   }
 
-  private rejectionOf({ through, waiter: { patience }, sinceMs }: Wait): IndexNotReady | undefined {
-    if (patience === undefined) return undefined;
+  private rejectionOf({ through, waiter, sinceMs }: Wait): IndexNotReady | undefined {
+    const { patience, maxWaitMs = LIMITS.indexWaitMs } = waiter;
     const { index } = this;
+    // An index that is merely outrun catches up soon, because the leader delays writes.
+    if (patience === undefined || !index.isBuilding) return undefined;
     const { leader, self, membership } = this.group;
     const nowMs = this.clock.nowMs();
     const build = index.buildTimes(through);
-    if (nowMs - sinceMs >= LIMITS.readWaitMs) return new IndexNotReady(index.progress);
-    if (build?.leftMs === undefined || build.leftMs <= LIMITS.indexWaitMs) return undefined;
+    if (nowMs - sinceMs >= maxWaitMs) return new IndexNotReady(index.progress);
+    if (build?.leftMs === undefined || build.leftMs <= maxWaitMs) return undefined;
     // A client stays with a node that names a delay, and it should try the leader instead.
     if (leader !== undefined && leader !== self && this.group.hasLeaderContact)
       return new IndexNotReady(index.progress);

@@ -13,7 +13,7 @@ export {
 } from './folder.js';
 export { findIndexFault } from './index-check.js';
 export type { IndexView } from './index-view.js';
-export { FORWARDABLE, IndexNotReady } from './index-waits.js';
+export { FORWARDABLE, IndexNotReady, RETRIED } from './index-waits.js';
 export { IndexWriter, type UnservedLog } from './index-writer.js';
 export { loadRows } from './load.js';
 export { mergeRuns } from './merge.js';

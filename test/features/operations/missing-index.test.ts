@@ -6,6 +6,7 @@ import { LIMITS } from '../../../src/base/index.js';
 import { RetryState } from '../../../src/client/connection/retry-state.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { EventIndex, IndexFault, Search } from '../../../src/stream/event-index/index.js';
+import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/index-waits.js';
 import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -63,6 +64,10 @@ async function isBuilding(node: ClusterNode): Promise<boolean> {
   return PROGRESS.test((await node.http('/readyz'))?.text ?? '');
 }
 
+async function readOverHttp({ port }: ClusterNode): Promise<string> {
+  return (await fetch(`http://127.0.0.1:${port + 1000}/v1/streams/default/events?glob=/orders/50/**`)).text();
+}
+
 async function fill(client: FlotillaClient): Promise<void> {
   for (let order = 0; order < ORDERS; order++) await client.produce({ namespace: `/orders/${order}/placed` });
 }
@@ -79,7 +84,7 @@ async function command(client: FlotillaClient, order: number): Promise<number> {
 }
 
 test(
-  'a single node reports its build, rejects only the requests that need the index, and lets tails wait',
+  'a single node reports its build, rejects only the requests that need the index, and lets tails and HTTP reads wait',
   withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
     const [builds, node] = [holdBuilds(context, cluster), cluster.node(1)];
     await fill(cluster.client());
@@ -87,11 +92,10 @@ test(
     const client = cluster.client();
     const tail = client.read({ glob: '/orders/50/**', tail: true })[Symbol.asyncIterator]();
     const tailed = tail.next();
-    for (const path of ['events?glob=/orders/50/**', 'namespaces']) {
-      const response = await node.http(`/v1/streams/default/${path}`);
-      assert.equal(response?.status, 503);
-      assert.match(response.text, PROGRESS);
-    }
+    const read = readOverHttp(node);
+    const listing = await node.http('/v1/streams/default/namespaces');
+    assert.equal(listing?.status, 503);
+    assert.match(listing.text, PROGRESS);
     const { failed } = RetryState.prototype;
     const retries = context.mock.method(RetryState.prototype, 'failed', function (this: RetryState, failure, override) {
       return failure.code === 'NOT_READY' ? Promise.reject(failure) : failed.call(this, failure, override);
@@ -117,6 +121,7 @@ test(
     assert.equal(await retried, 1);
     assert.equal(await conflicting, 'CONDITION_FAILED');
     assert.equal((await tailed).value.namespace, '/orders/50/placed');
+    assert.match(await read, /50\/placed/);
     await tail.return?.();
     assert.equal(await isBuilding(node), false);
   }),
@@ -160,6 +165,15 @@ test(
     assert.equal(await cluster.leader(), indexed);
     assert.equal(Number((await indexed.status()).term), Number(term) + 1);
     assert.ok(await isBuilding(first));
+    // The others report low disk pressure to the leader, which no operator may see.
+    assert.doesNotMatch(JSON.stringify(await client.diagnose()), /nearly full|pressure|"disk-space"/);
+    for (const node of cluster.nodes) {
+      assert.match((await node.http('/metrics')).text, /flotilla_disk_\w+{[^}]*"ok"[^}]*} 1/);
+      assert.doesNotMatch(
+        (await node.http('/readyz')).text + readFileSync(node.logPath, 'utf8'),
+        /nearly full|pressure/,
+      );
+    }
   }),
 );
 
@@ -195,13 +209,14 @@ test(
     await fill(client);
     assert.ok(throttle.mock.callCount() > 0);
     const scans = context.mock.method(Search.prototype, 'scan');
-    const { readWaitMs } = LIMITS;
-    Object.assign(LIMITS, { readWaitMs: LIMITS.indexTickMs });
-    assert.equal((await leader.http('/v1/streams/default/events?glob=/orders/50/**'))?.status, 503);
+    Object.assign(LIMITS, { readWaitMs: 100, indexRetriedWaitMs: 100 });
+    const checks = context.mock.method(IndexWaits.prototype, 'rejectionOf');
+    const waiting = command(client, 50);
+    await until('the wait has outlasted every limit', () => checks.mock.callCount() > 20);
+    assert.ok(checks.mock.calls.every(({ result }) => result === undefined));
     assert.equal(scans.mock.callCount(), 0);
-    Object.assign(LIMITS, { readWaitMs });
     builds.release(leader);
-    assert.equal(await command(client, 50), 2);
+    assert.equal(await waiting, 2);
     assert.equal(await cluster.leader(), leader);
   }),
 );
@@ -219,5 +234,40 @@ test(
     assert.match((await follower.http('/v1/streams/default/events?glob=/orders/50/**')).text, /50\/placed/);
     assert.ok(queries.mock.calls.some((call) => call.this.log.self !== follower.actor));
     assert.match((await follower.http('/readyz')).text, /repairing a file/);
+  }),
+);
+
+test(
+  'a call that times out during a build reports the progress, and tries again until its timeout',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    const [builds, node] = [holdBuilds(context, cluster), cluster.node(1)];
+    await fill(cluster.client());
+    await builds.restartWithoutIndex([node]);
+    Object.assign(LIMITS, { indexWaitMs: Number.POSITIVE_INFINITY });
+    const client = cluster.client({ timeoutMs: 3000 });
+    const rejection = { code: 'NOT_READY', message: PROGRESS, uncertain: false };
+    await Promise.all([
+      assert.rejects(command(client, 50), rejection),
+      assert.rejects(client.produce({ namespace: '/a' }, { expectNone: '/orders/50/**' }), rejection),
+    ]);
+    context.mock.method(IndexWaits.prototype, 'rejectionOf', () => {
+      builds.release(node);
+      return new IndexNotReady('a pessimistic estimate', { retryAfterMs: 10_000 });
+    });
+    assert.equal(await command(client, 50), 1);
+  }),
+);
+
+test(
+  'a burst of writes to a closed index does not make the leader yield',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    holdBuilds(context, cluster);
+    Object.assign(LIMITS, { indexWaitEvents: 100 });
+    await cluster.client().createStream('orders');
+    const client = cluster.client({ stream: 'orders' });
+    const started = context.mock.method(EventIndex.prototype, 'startBuild');
+    await client.append(Array.from({ length: 200 }, (_, order) => ({ namespace: `/orders/${order}/placed` })));
+    assert.equal(await command(client, 50), 1);
+    assert.equal(started.mock.callCount(), 0);
   }),
 );
