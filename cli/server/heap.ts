@@ -2,6 +2,7 @@
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { collectGarbage } from '../../src/platform/index.js';
+import { releaseFreedMemory } from './native-memory.js';
 
 /**
  * The target size of each of V8's two semi-spaces, which default to up to 16 MiB. Off-heap buffers accumulate in
@@ -82,6 +83,7 @@ export function limitHeapOfTool(): void {
   keepYoungGenerationSmall();
   scavengeWithoutThreads();
   keepHeapBounded();
+  void releaseFreedMemory();
 }
 
 function youngBytes(): number {

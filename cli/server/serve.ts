@@ -24,6 +24,7 @@ import {
   optimiseEarly,
   scavengeWithoutThreads,
 } from './heap.js';
+import { releaseFreedMemory } from './native-memory.js';
 import { stopRequest } from './stop-requests.js';
 
 /** `flotilla serve`: runs a node, then exits the process. Its options are defined in src/node/config. */
@@ -98,6 +99,7 @@ async function serve(flags: Flags): Promise<number> {
     scavengeWithoutThreads();
     keepHeapBounded();
     collectAfterBursts();
+    void releaseFreedMemory();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../../src/node/node-supervisor.js');
       // Runs after the import, because optimizing the module loader would waste CPU time.

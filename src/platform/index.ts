@@ -1,5 +1,6 @@
 /** Hides the quirks of Linux, macOS, Windows and V8: fsync, locks, links, limits, free space, signals and garbage. */
 
+export * from './allocator.js';
 export * from './descriptors.js';
 export * from './files.js';
 export * from './fsync.js';

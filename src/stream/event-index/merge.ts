@@ -72,7 +72,10 @@ async function* chunksOf(folder: RunSource, files: readonly FileEntry[], job: Me
   for (const entry of files) {
     const file = new RunFile(folder, entry);
     const mayHaveExpired = entry.minIndex <= job.removedThrough;
-    for await (const chunk of file.leafChunks()) yield { leaves: file.leavesIn(chunk), mayHaveExpired };
+    for await (const chunk of file.leafChunks()) {
+      yield { leaves: file.leavesIn(chunk), mayHaveExpired };
+      file.freeChunks();
+    }
   }
 }
 
@@ -93,6 +96,7 @@ async function purgeLeaves(file: RunFile, writer: RunWriter, job: MergeJob, slic
     if (slices.isDue) await slices.next();
   }
   if (previous !== undefined) copy(previous.leaf, previous.isKept);
+  file.freeChunks();
 }
 
 function keepsAll(leaf: Block, job: MergeJob): boolean {

@@ -20,8 +20,8 @@ export interface StoredLeaf {
 
 export interface RunSource extends Pick<IndexFolder, 'read'> {
   /**
-   * Frees a chunk of leaves, once two further chunks have been read. Set it only for a single pass that keeps no older
-   * leaf than the previous one.
+   * Frees a chunk of leaves, at the latest once two further chunks have been read. Set it only for a single pass that
+   * keeps no older leaf than the previous one.
    */
   readonly free?: (bytes: Uint8Array) => void;
 }
@@ -97,6 +97,11 @@ export class RunFile {
     else while (children.length > 0) yield await this.takeChunk(children);
   }
 
+  /** Frees the chunks that have been read, except for the `kept` newest. Their leaves become unusable. */
+  freeChunks(kept = 0): void {
+    for (const chunk of this.chunks.splice(0, this.chunks.length - kept)) this.folder.free?.(chunk);
+  }
+
   /** Reads the first leaves of a list, and removes them from it. */
   private async takeChunk(leaves: Row[]): Promise<StoredLeaf[]> {
     const start = leaves[0]?.offset ?? 0;
@@ -104,8 +109,8 @@ export class RunFile {
     const taken = leaves.splice(0, Math.max(1, fitting));
     const last = present(taken.at(-1), 'no leaves to read');
     const bytes = await this.folder.read(this.name, start, last.offset + last.count - start);
-    const unused = this.folder.free !== undefined && this.chunks.push(bytes) > 2 ? this.chunks.shift() : undefined;
-    if (unused !== undefined) this.folder.free?.(unused);
+    if (this.folder.free !== undefined) this.chunks.push(bytes);
+    this.freeChunks(2);
     return taken.map(({ offset, count }) => ({
       offset,
       stored: bytes.subarray(offset - start, offset - start + count),
