@@ -33,6 +33,18 @@ for (const halfMiB of [4, 16]) {
   });
 }
 
+for (const [what, bytes, count] of [
+  ['large buffers in a small process', 4 * 2 ** 20, 24],
+  ['small buffers in a large process', 64 * 1024, 4096],
+] as const) {
+  it(`releases the memory of freed ${what}`, { skip: process.platform !== 'linux' }, async () => {
+    const fixture = fileURLToPath(new URL('../support/processes/native-memory-fixture.ts', import.meta.url));
+    const options = ['--no-concurrent-array-buffer-sweeping', ...programArguments(fixture), `${bytes}`, `${count}`];
+    const { stdout } = await promisify(execFile)(process.execPath, options);
+    assert.equal(Number(stdout), count / 8);
+  });
+}
+
 it('collects garbage twice after a burst of load, but never under steady load alone', () => {
   const collectionsAt = (shares: readonly number[]): number[] => {
     const bursts = new BurstDetector();

@@ -66,7 +66,7 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
   const { mergeInThread } = await import(BUILT);
   const { directory, folder, job, name, contentOf } = await withRuns(t, 2000);
-  // The thread frees a chunk of 256 KiB when it has read two more.
+  // A purge frees a chunk of 256 KiB when it has read two more.
   assert.ok((await readFile(join(directory, name))).byteLength > 3 * 256 * 1024);
   const purge = { through: 200, counters: [[100, 120]] as const };
   const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged-', fileBytes: 2 ** 30, purge }];
@@ -77,6 +77,25 @@ test('a purge and merges share a thread, and stopping one leaves the others runn
   await Promise.all([assert.rejects(stopped, { kind: 'unavailable' }), ...others]);
   for (const [at, each] of jobs.entries())
     assert.deepEqual(await contentOf(await others[at]), await contentOf(await mergeRuns(folder, each)));
+});
+
+test('a merge holds one chunk per input, and frees the last chunks of each file', async (t) => {
+  const { folder, job } = await withRuns(t, 500);
+  const split = await mergeRuns(folder, { ...job, output: 'split-', fileBytes: 256 * 1024 });
+  assert.ok(split.length > 4);
+  const held = new Set<Uint8Array>();
+  let most = 0;
+  const read = async (name: string, position: number, bytes: number) => {
+    const content = await folder.read(name, position, bytes);
+    // Inner blocks are smaller.
+    if (bytes > 16 * 1024) most = Math.max(most, held.add(content).size);
+    return content;
+  };
+  const source = { read, write: folder.write.bind(folder), free: (chunk: Uint8Array) => void held.delete(chunk) };
+  for (const inputs of [[split], job.inputs]) {
+    await mergeRuns(source, { ...job, inputs });
+    assert.deepEqual({ most, left: held.size }, { most: inputs.length, left: 0 });
+  }
 });
 
 test('reads become asynchronous after a slow read, and inline again later', () => {
