@@ -46,8 +46,8 @@ export async function stageGroup(
       indexWriter ??=
         indexFormat && new IndexWriter(own.group(group), write.snapshot?.before ?? EMPTY_LOG_TAIL, indexFormat);
       await indexWriter?.add(write.records);
-      proof ??= indexWriter && new PurgeProof(own.group(group), write.snapshot);
-      proof?.add(write.records);
+      proof ??= new PurgeProof(own.group(group), write.snapshot);
+      proof.add(write.records);
     },
     finish: () =>
       publish(async () => {

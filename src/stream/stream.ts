@@ -65,21 +65,21 @@ import { Purger } from './erasure/purger.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import {
   EventIndex,
-  type IndexFormat,
   FORWARDABLE,
-  RETRIED,
+  type IndexFormat,
   IndexNotReady,
   loadRows,
+  RETRIED,
   Search,
   type SearchOptions,
 } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { KeyLookup } from './key-lookup.js';
-import { OvertakenLookups } from './overtaken-lookups.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
+import { OvertakenLookups } from './overtaken-lookups.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
 import { ProjectionMonitor } from './projection-monitor.js';
 import { Projections } from './projections.js';

@@ -84,6 +84,11 @@ export class ReplicaCopy {
     return { before: first.before, state: await unlessDataLoss(readCheckpoint(nodeDisk, first)) };
   }
 
+  /** Whether this replica is known to have retained records before `start`. */
+  hasLostStart({ before }: LogStart): boolean {
+    return (contentOf(this.view.marker.newest)?.beginIndex ?? before.index) < before.index;
+  }
+
   async recordAt(index: number): Promise<FoundRecord | undefined> {
     const stored =
       this.loaded?.records.get(index) ??

@@ -32,9 +32,12 @@ export class SalvagedLog {
     if (best === undefined) return undefined;
     let start = await best.start();
     for (const other of others) {
-      if (!lacksState(start) || other.commitIndex < start.before.index) continue;
+      const { index } = start.before;
+      if (!(lacksState(start) || best.hasLostStart(start)) || other.commitIndex < index) continue;
       const alternative = await other.start();
-      if (!lacksState(alternative)) start = alternative;
+      // A later start may skip only events that retention has deleted.
+      const isBetter = alternative.before.index <= index || (lacksState(start) && !other.hasLostStart(alternative));
+      if (isBetter && !lacksState(alternative)) start = alternative;
     }
     return new SalvagedLog(best, others, start);
   }

@@ -40,6 +40,13 @@ export class CheckpointFiles {
     return this.sizes.get(before.index) === 0 && this.areSparse;
   }
 
+  /** Whether the segment is, or is about to be, the second of a truncated log. */
+  isSpare({ before }: Segment): boolean {
+    const { segments } = this.parts;
+    const start = Math.max(this.pinnedThrough, segments.oldest.before.index);
+    return start > 0 && segments.lastWhere((each) => each.before.index <= start)?.tail.index === before.index;
+  }
+
   /** Whether the segment has a file, valid or not, or has lost one while the log was open. */
   async isExpected(segment: Segment): Promise<boolean> {
     await this.survey(segment);
@@ -99,7 +106,8 @@ export class CheckpointFiles {
     let kept = 0;
     for (const [at, { segment, offset }] of stored.entries()) {
       const next = stored[at + 1]?.offset ?? Number.POSITIVE_INFINITY;
-      if (next <= recent && next - kept <= LIMITS.checkpointSpacing * this.bytesOf(segment)) surplus.push(segment);
+      const isNear = next - kept <= LIMITS.checkpointSpacing * this.bytesOf(segment);
+      if (next <= recent && isNear && !this.isSpare(segment)) surplus.push(segment);
       else kept = offset;
     }
     return surplus;
@@ -109,7 +117,7 @@ export class CheckpointFiles {
     const { removals, segments } = this.parts;
     const { index } = segment.before;
     return this.queue.run(async () => {
-      if (index <= this.pinnedThrough || this.isThinned(segment)) return;
+      if (index <= this.pinnedThrough || this.isSpare(segment) || this.isThinned(segment)) return;
       this.sizes.delete(index);
       await removals.runWrite(async () => {
         // A repair may have replaced the segment, and copied the file.

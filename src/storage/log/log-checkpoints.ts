@@ -169,9 +169,11 @@ export class LogCheckpoints {
     }
   }
 
-  /** A start needs the newest checkpoint, or the one before if that is corrupt. */
-  private isRequired({ tail }: Segment): boolean {
-    return !this.files.areSparse || tail.index >= this.segmentStart(this.through);
+  /** A start needs the newest checkpoint, or the one before if that is corrupt. A salvage may need the spare. */
+  private isRequired(segment: Segment): boolean {
+    return (
+      !this.files.areSparse || this.files.isSpare(segment) || segment.tail.index >= this.segmentStart(this.through)
+    );
   }
 
   /** Returns the state at the start of a segment without reading that segment's checkpoint. */
@@ -199,7 +201,20 @@ export class LogCheckpoints {
       const segment = find();
       const found = index === 0 ? this.machine.initial().encode() : await unlessDataLoss(this.files.read(segment));
       const state = found ?? (await this.rebuilding(async () => this.store(find(), await this.stateAt(index))));
+      if (index > segments.oldest.before.index) await this.storeSpare(segment);
       return { ...originOf(segment.header), state: Uint8Array.from(state) };
+    });
+  }
+
+  /** Rebuilds the checkpoint after a future first segment, from which a salvage starts if that segment is lost. */
+  private async storeSpare(first: Segment): Promise<void> {
+    const { files } = this;
+    const { segments, settings } = this.parts;
+    if (!files.areSparse || !settings.repair.disk.hasSpaceFor(files.bytesOf(first))) return;
+    await this.rebuilding(async () => {
+      const next = segments.includes(first) ? segments.following(first) : undefined;
+      if (next === undefined || next.before.index > this.through || (await files.isExpected(next))) return;
+      await unlessDataLoss(this.stateAt(next.before.index));
     });
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, LIMITS, logIndex, seededRandom, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
-import { verifyNode } from '../../../src/offline/index.js';
+import { salvageStream, verifyNode } from '../../../src/offline/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
 import type { LevelStorage, StorageOptions } from '../../../src/storage/index.js';
 import type { GroupStore } from '../../../src/storage/log/index.js';
@@ -116,7 +116,7 @@ test('retention cuts at any segment, and replays only from the nearest checkpoin
   const dir = await filledNode(t);
   const { mock } = t.mock.method(StreamMachine.prototype, 'apply');
   for (const [at, replayed] of [
-    [GAP + 2, 2],
+    [GAP + 2, 3],
     [GAP + 3, 1],
   ] as const) {
     const [node, index, expected] = [await start(t, dir), logIndex(at), stateAt(at)];
@@ -126,7 +126,7 @@ test('retention cuts at any segment, and replays only from the nearest checkpoin
     await node.scrub();
     await node.storage.persist([{ group: GROUP, records: [], cutThrough: index }]);
     await node.close();
-    assert.deepEqual([mock.callCount(), storedIn(dir)], [replayed, [index, ...KEPT.slice(1)]]);
+    assert.deepEqual([mock.callCount(), storedIn(dir)], [replayed, [index, index + 1, ...KEPT.slice(1)]]);
   }
 });
 
@@ -153,5 +153,27 @@ test('a log opens after a power cut at any step of a cut that races with thinnin
     await node.until(node.start(SEGMENT_BYTES));
     const { state } = await node.until(node.storage.group(GROUP).checkpointAt(logIndex(3)));
     assert.deepEqual(state, stateAt(3), `step ${steps}`);
+  }
+});
+
+test('salvage finds every intact event and a starting state if a truncated log loses its first segments', async (t) => {
+  const startingAt = async (start: number): Promise<string> => {
+    const dir = await filledNode(t);
+    const node = await openNode(t, dir, SEGMENT_BYTES);
+    await node.storage.persist([{ group: GROUP, records: [], cutThrough: logIndex(2) }]);
+    await node.close();
+    for (let index = 2; index < start; index++) rmSync(join(pathOf(dir, index), '..'), { recursive: true });
+    return dir;
+  };
+  for (const [own, other, lostThrough, isStateLost] of [
+    [3, undefined, 3, false],
+    [4, undefined, 4, true],
+    [4, GAP, 4, true],
+    [3, 2, 2, false],
+  ] as const) {
+    const from = other === undefined ? [] : [await startingAt(other)];
+    const { loss } = await salvageStream({ dataDir: await startingAt(own), actor: 1, stream: 'default', from });
+    const missing = [{ firstCounter: 1, lastCounter: RECORDS[lostThrough].firstCounter - 1 }];
+    assert.deepEqual([own, other, loss.missing, loss.isStateLost], [own, other, missing, isStateLost]);
   }
 });
