@@ -5,7 +5,7 @@ const MiB = 1024 * 1024;
 
 /**
  * By default, glibc raises this threshold to the largest block that was ever freed, such as a memory table of the
- * index. The arena of every thread may then keep twice as much. Chunks of the log are smaller, so they are still reused.
+ * index. The arena of every thread may then keep twice as much. Chunks of the log are smaller, so they are reused.
  */
 const LARGE_BLOCK_BYTES = 2 * MiB;
 /** A smaller process keeps its free pages, because using a released page again costs a page fault. */
