@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
 import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
+import { BackupPace } from '../../src/service/backup/backup-pace.js';
 import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
@@ -155,4 +156,29 @@ test('readLog of a compacted log starts with its checkpoint and rejects removed 
     (await readLog(cluster, 1, { after: early })).indexes,
     kept.filter((index) => index > early.index),
   );
+});
+
+test('a busy node copies its log in small parts with pauses, but faster than it is written', async () => {
+  const activity = { commitIndex: 0, startedReads: 0 };
+  let [nowMs, pauses] = [0, 0];
+  const after = (_ms: number, run: () => void) => {
+    pauses++;
+    run();
+  };
+  const pace = new BackupPace({ nowMs: () => nowMs, after }, () => ({ ...activity }));
+  assert.deepEqual([await pace.next(3000), pauses], [Number.POSITIVE_INFINITY, 0]);
+  activity.startedReads++;
+  assert.deepEqual([await pace.next(3000), await pace.next(256), pauses], [256, 256, 1]);
+  activity.commitIndex += 1000;
+  assert.deepEqual([await pace.next(4), pauses], [2256, 1], 'large records need no pause');
+  nowMs += 1000;
+  assert.deepEqual([await pace.next(256), pauses], [Number.POSITIVE_INFINITY, 1]);
+});
+
+test('readLog sends every record if its parts are limited', async (t) => {
+  const cluster = await produced(5);
+  const { indexes } = await readLog(cluster, 1);
+  const { mock } = t.mock.method(BackupPace.prototype, 'next', async () => 2);
+  assert.deepEqual((await readLog(cluster, 1)).indexes, indexes);
+  assert.equal(mock.callCount(), Math.ceil(indexes.length / 2));
 });

@@ -1,6 +1,6 @@
 import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { GroupLog, Storage } from '../../raft-group/index.js';
+import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../wire/index.js';
 import { type CommittedEnd, committedEnd } from '../read/read-position.js';
@@ -8,6 +8,7 @@ import type { Sink } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Dispatcher, StreamingCall } from '../routing/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from '../streams/streams.js';
+import { BackupPace } from './backup-pace.js';
 
 export interface BackupSource {
   readonly streams: Streams;
@@ -52,7 +53,7 @@ interface LogRange {
 }
 
 export async function sendLog(
-  { storage, clusterId }: BackupSource,
+  { storage, clusterId, readResources }: BackupSource,
   { stream, after, end }: LogRange,
   sink: Sink<LogPart>,
   reader: Reader,
@@ -72,25 +73,32 @@ export async function sendLog(
     const piece = checkpoint.bytes.subarray(offset, offset + LIMITS.snapshotChunkBytes);
     await sink.send({ kind: 'checkpoint', piece });
   }
-  await sendRecords(stream, { after: logIndex(after?.index ?? checkpoint.index), through: end.index }, sink, reader);
+  const pace = new BackupPace(systemClock, () => ({
+    commitIndex: stream.group.commitIndex,
+    startedReads: readResources.startedReads,
+  }));
+  const range = { after: logIndex(after?.index ?? checkpoint.index), through: end.index, pace };
+  await sendRecords(stream, range, sink, reader);
 }
 
 async function sendRecords(
   stream: Stream,
-  range: { after: LogIndex; through: LogIndex },
+  range: { after: LogIndex; through: LogIndex; pace: BackupPace },
   sink: Sink<LogPart>,
   reader: Reader,
 ): Promise<void> {
-  for (let next = logIndex(range.after + 1); next <= range.through; ) {
+  for (let next = logIndex(range.after + 1), lastCount = 0; next <= range.through; ) {
+    const last = logIndex(Math.min(range.through, next - 1 + (await range.pace.next(lastCount))));
     if (reader.isDue) await reader.next();
     // Release the records before waiting for a slow reader.
     const { count, taken } = await reader.withRecords(async () => {
-      const records = await stream.group.read(next, range.through, LIMITS.readChunkBytes);
+      const records = await stream.group.read(next, last, LIMITS.readChunkBytes);
       const sent = sink.send({ kind: 'records', records: records.map(({ bytes }) => bytes) });
       sent?.catch(() => undefined);
       return { count: records.length, taken: sent };
     });
     await taken;
+    lastCount = count;
     next = advanced(next, logIndex(next + count), 'copying the log');
   }
 }

@@ -41,6 +41,8 @@ export class ReadResources {
   readonly threads: ScanThreads | undefined;
   /** @internal The short reads that are waiting for a majority to confirm their end. */
   confirming = 0;
+  /** @internal The number of reads since the node started. */
+  startedReads = 0;
   private open = 0;
 
   constructor(threads?: ScanThreads) {
@@ -76,6 +78,7 @@ export class ReadResources {
       );
     }
     this.open++;
+    this.startedReads++;
   }
 
   leave(): void {
