@@ -17,6 +17,8 @@ export interface Disk {
   openFile(path: string, options?: FileOptions): Promise<DiskFile | undefined>;
   /** Replaces any existing file at `to`. Durable only after {@link syncDirectory} of the parent. */
   rename(from: string, to: string): Promise<void>;
+  /** @internal Like `DiskFile.readInline`, for a file that is not open. Also returns undefined if it cannot be read. */
+  readInline?(path: string, bytes: number, position: number): Uint8Array | undefined;
   /** Removes a file or a directory tree. Does nothing if the path does not exist. */
   remove(path: string): Promise<void>;
   makeDirectory(path: string): Promise<void>;

@@ -1,4 +1,4 @@
-import { readSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
@@ -9,7 +9,8 @@ import { InlineReads } from './inline-reads.js';
 
 const INLINE_READ_BYTES = 64 * 1024;
 const inlineReads = new InlineReads();
-let cachedRead: Promise<CachedRead | undefined> | undefined;
+let binding: Promise<CachedRead | undefined> | undefined;
+let cachedRead: CachedRead | undefined;
 
 /**
  * Limits this process's concurrent database and file reads in libuv's thread pool. Writes need those threads too, and
@@ -32,8 +33,22 @@ export const nodeFiles: FileSystem = {
   async openFile(path) {
     const handle = await orUndefined(open(path, 'r+'));
     // Binding is not worth its memory in the merge thread, which can block on the disk.
-    if (isMainThread) cachedRead ??= bindCachedRead(INLINE_READ_BYTES);
-    return handle === undefined ? undefined : new NodeFile(handle, await cachedRead);
+    if (isMainThread) binding ??= bindCachedRead(INLINE_READ_BYTES);
+    cachedRead = await binding;
+    return handle === undefined ? undefined : new NodeFile(handle, cachedRead);
+  },
+  readInline(path, bytes, position) {
+    if (bytes > INLINE_READ_BYTES) return undefined;
+    // Opening a file waits for the device if its inode is not cached.
+    const descriptor = timed(() => openSync(path, 'r'));
+    if (descriptor === undefined) return undefined;
+    try {
+      const cached = cachedRead?.(descriptor, bytes, position) ?? 'unsupported';
+      if (cached === 'unsupported') return readTimed(descriptor, bytes, position);
+      return cached === 'miss' ? undefined : cached;
+    } finally {
+      closeSync(descriptor);
+    }
   },
   rename: renamePath,
   remove: removePath,
@@ -59,12 +74,7 @@ class NodeFile implements DiskFile {
     const cached = this.readCached?.(this.handle.fd, bytes, position) ?? 'unsupported';
     if (cached !== 'unsupported') return cached === 'miss' ? undefined : cached;
     this.readCached = undefined;
-    const startMs = performance.now();
-    if (!inlineReads.areAllowed(startMs)) return undefined;
-    const content = Buffer.allocUnsafe(bytes);
-    const length = readSync(this.handle.fd, content, 0, bytes, position);
-    inlineReads.record(startMs, performance.now());
-    return length === bytes ? content : undefined;
+    return readTimed(this.handle.fd, bytes, position);
   }
 
   async read(bytes: number, position = 0): Promise<Uint8Array> {
@@ -86,6 +96,27 @@ class NodeFile implements DiskFile {
 
   close(): Promise<void> {
     return this.handle.close();
+  }
+}
+
+function readTimed(descriptor: number, bytes: number, position: number): Uint8Array | undefined {
+  return timed(() => {
+    const content = Buffer.allocUnsafe(bytes);
+    return readSync(descriptor, content, 0, bytes, position) === bytes ? content : undefined;
+  });
+}
+
+/** Makes a system call on the event loop, unless recent ones have blocked it. */
+function timed<Result>(call: () => Result): Result | undefined {
+  const startMs = performance.now();
+  if (!inlineReads.areAllowed(startMs)) return undefined;
+  try {
+    return call();
+  } catch {
+    // The caller repeats the call in the thread pool, which reports the error.
+    return undefined;
+  } finally {
+    inlineReads.record(startMs, performance.now());
   }
 }
 

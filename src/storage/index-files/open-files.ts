@@ -12,7 +12,7 @@ interface OpenFile {
 
 /** An LRU cache of open index files, shared by all streams. */
 export class OpenFiles {
-  private readonly disk: Pick<Disk, 'openFile'>;
+  private readonly disk: Pick<Disk, 'openFile' | 'readInline'>;
   private readonly limit: number;
   private readonly files = new Map<string, OpenFile>();
   /**
@@ -23,7 +23,7 @@ export class OpenFiles {
   private uses = 0;
 
   constructor(
-    disk: Pick<Disk, 'openFile' | 'budget'>,
+    disk: Pick<Disk, 'openFile' | 'readInline' | 'budget'>,
     limit: number = disk.budget?.indexFiles ?? LIMITS.indexOpenFiles,
   ) {
     this.disk = disk;
@@ -37,13 +37,18 @@ export class OpenFiles {
   /** Returns undefined if the caller must use {@link read}. */
   readInline(path: string, position: number, bytes: number): Uint8Array | undefined {
     const entry = this.files.get(path);
-    if (entry !== undefined) entry.lastUse = ++this.uses;
-    return entry?.file?.readInline?.(bytes, position);
+    // Random lookups in a large index would replace an open file each time, which costs far more than the read.
+    if (entry === undefined) return this.size < this.limit ? undefined : this.disk.readInline?.(path, bytes, position);
+    entry.lastUse = ++this.uses;
+    return entry.file?.readInline?.(bytes, position);
   }
 
   /** Returns undefined if the file does not exist, and fewer bytes if it is too short. */
   read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
-    return this.reads.run(() => this.readNow(path, position, bytes));
+    // The pages may have arrived while this read was queued.
+    return this.reads.run(
+      async () => this.readInline(path, position, bytes) ?? (await this.readNow(path, position, bytes)),
+    );
   }
 
   private async readNow(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
@@ -52,7 +57,6 @@ export class OpenFiles {
     entry.readers++;
     try {
       entry.file ??= await entry.opening;
-      // The pages may have arrived while this read was queued.
       return entry.file?.readInline?.(bytes, position) ?? (await entry.file?.read(bytes, position));
     } finally {
       if (entry.file === undefined && !entry.isEvicted) this.close(path);

@@ -121,3 +121,15 @@ test('hundreds of slow index reads leave threads free for fsync', async (t) => {
   await Promise.all(Array.from({ length: 200 }, () => folder.read(name, 0, 8)));
   assert.equal(most, 4);
 });
+
+test('cached blocks are read synchronously even if their files exceed the limit of open files', async (t) => {
+  const { directory, folder, openFiles, job } = await withRuns(t);
+  t.mock.method(InlineReads.prototype, 'areAllowed', () => true);
+  const names = job.inputs.flat().map(({ name }) => name);
+  for (const name of names) await folder.read(name, 0, 8);
+  for (const name of names)
+    assert.deepEqual(folder.read(name, 600, 8), (await readFile(join(directory, name))).subarray(600, 608));
+  assert.equal(openFiles.size, 2);
+  await assert.rejects(folder.read(names[3], 2 ** 30, 8), { kind: 'corrupt', message: /truncated/ });
+  await assert.rejects(folder.read('other.part', 0, 8), { kind: 'corrupt', message: /missing/ });
+});
