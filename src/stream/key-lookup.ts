@@ -16,6 +16,9 @@ import { deadLettersIn } from './event-checks.js';
 import { type EventIndex, FORWARDABLE, type IndexView, RETRIED } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
+/** The number of receipt lookups that a stream remembers. */
+const LOOKUPS_MAX = 512;
+
 export interface KeyLookupOptions {
   readonly group: StreamGroup;
   readonly index: EventIndex;
@@ -28,6 +31,11 @@ export interface KeyLookupOptions {
  */
 export class KeyLookup {
   private readonly options: KeyLookupOptions;
+  /**
+   * The recent receipt lookups, oldest first. Each resolves with a log index up to which its key is unused. A command
+   * looks up its receipt before it appends, and repeats that if the node is slow, but searches the index only once.
+   */
+  private readonly lookups = new Map<string, Promise<number>>();
 
   constructor(options: KeyLookupOptions) {
     this.options = options;
@@ -39,7 +47,9 @@ export class KeyLookup {
     if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
     const through = group.state.appliedIndex;
-    const found = await this.search(hashesOf(key), waiter);
+    const hashes = hashesOf(key);
+    const earlierLookup = this.takeLookup(hashes);
+    const found = await this.search(hashes, waiter, earlierLookup && (await earlierLookup));
     if (found === undefined || found.digest === digest || key.digest !== undefined)
       return { key, digest, through, found };
     const sent = await runSliced(slices, openingBody(body));
@@ -53,7 +63,7 @@ export class KeyLookup {
     await group.confirmReadIndex();
     const hashes = hashesOf({ hash, aliases });
     const [own, ...others] = hashes.map((each) => group.state.machine.producers.batch(producerIdOf(each), 1));
-    return own ?? (await this.search(hashes, RETRIED)) ?? others.find((use) => use !== undefined);
+    return own ?? (await this.searchOnce(hashes)) ?? others.find((use) => use !== undefined);
   }
 
   /**
@@ -97,13 +107,40 @@ export class KeyLookup {
     return { ...key, hash: hashesOf(key).find((hash) => keys?.get(hash) !== undefined) ?? key.hash };
   }
 
+  private async searchOnce(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {
+    const { lookups } = this;
+    const { appliedIndex, machine } = this.options.group.state;
+    if (!machine.keys?.forgottenIndex) return await this.search(hashes, RETRIED);
+    const id = idOf(hashes);
+    const earlier = lookups.get(id);
+    if (earlier !== undefined) return await this.search(hashes, RETRIED, await earlier);
+    const searching = this.search(hashes, RETRIED);
+    lookups.set(
+      id,
+      searching.then(
+        (use) => (use === undefined ? appliedIndex : 0),
+        () => 0,
+      ),
+    );
+    if (lookups.size > LOOKUPS_MAX) lookups.delete(lookups.keys().next().value ?? id);
+    return await searching;
+  }
+
+  private takeLookup(hashes: readonly Uint8Array[]): Promise<number> | undefined {
+    if (this.lookups.size === 0) return undefined;
+    const id = idOf(hashes);
+    const lookup = this.lookups.get(id);
+    this.lookups.delete(id);
+    return lookup;
+  }
+
   /** Returns the use of the first hash that has one. Even without an index, it reads each record at most once. */
-  private search(hashes: readonly Uint8Array[], waiter: Waiter): Promise<KeyUse | undefined> {
+  private search(hashes: readonly Uint8Array[], waiter: Waiter, unusedThrough = 0): Promise<KeyUse | undefined> {
     const { group, index } = this.options;
     const search = async (): Promise<KeyUse | undefined> => {
       const { keys } = group.state.machine;
       const uses = hashes.map((hash) => keys?.get(hash));
-      const from = firstOf(group).index + 1;
+      const from = Math.max(firstOf(group).index, unusedThrough) + 1;
       let to: number = keys?.forgottenIndex ?? 0;
       for (const [position, hash] of hashes.entries()) {
         if (uses[position] === undefined && from <= to) {
@@ -141,4 +178,8 @@ export class KeyLookup {
       if (slices.isDue) await slices.next();
     }
   }
+}
+
+function idOf(hashes: readonly Uint8Array[]): string {
+  return Buffer.concat(hashes).toString('latin1');
 }

@@ -15,10 +15,11 @@ export async function recordWithKey(
   span: Span,
 ): Promise<number | undefined> {
   const key = hashKey(KEY_KINDS.idempotency, hash);
-  for (const part of parts) {
-    if (part.after >= span.to || part.tail.index < span.from) continue;
-    const posting = await firstPosting(part.cursor(), key, span);
-    if (posting !== undefined) return posting.index;
-  }
-  return undefined;
+  // Most keys are new, so every part must be read. Concurrent reads wait for the disk only once.
+  const indexes = await Promise.all(
+    parts
+      .filter(({ after, tail }) => after < span.to && tail.index >= span.from)
+      .map(async (part) => (await firstPosting(part.cursor(), key, span))?.index),
+  );
+  return indexes.find((index) => index !== undefined);
 }

@@ -3,9 +3,10 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { KEY_HASH_BYTES } from '../../../src/event/index.js';
+import { recordWithKey } from '../../../src/stream/event-index/idempotency-keys.js';
 import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
-import { deposit, filled } from './filled-stream.js';
+import { deposit, filled, finished } from './filled-stream.js';
 
 const hashOf = (key: number) => createHash('sha256').update(`${key}`).digest().subarray(0, KEY_HASH_BYTES);
 
@@ -52,4 +53,43 @@ test('an old idempotency key costs one log read and an unused one none, also aft
   const afterCorruption = trackPromise(find(155));
   await cluster.advanceUntil('the index is rebuilt', 5000, () => afterCorruption.value !== undefined);
   assert.equal(afterCorruption.value[0], 155);
+});
+
+test('a command and its retries search the index once, and still find a key that was used meanwhile', async (t) => {
+  const { recentKeys } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { recentKeys }));
+  Object.assign(LIMITS, { recentKeys: 16 });
+  const { cluster, stream } = await filled(deposit, 4096, 0);
+  const body = packBody([deposit(0)]);
+  const use = async (first: number, last: number) => {
+    for (let key = first; key <= last; key++)
+      await finished(cluster, stream.submit(body, { key: { hash: hashOf(key) } }));
+  };
+  await use(1, 50);
+  const { mock } = t.mock.method(stream.index, 'query');
+  await finished(cluster, Promise.all([51, 51, 51].map((key) => stream.keys.find(hashOf(key)))));
+  await use(51, 51);
+  assert.equal(mock.callCount(), 1);
+
+  const key = { hash: hashOf(1000), aliases: [hashOf(52)] };
+  const find = async () => (await finished(cluster, stream.keys.find(key.hash, key.aliases)))?.firstCounter;
+  assert.equal(await find(), undefined);
+  await use(52, 100);
+  assert.equal(await find(), 52);
+  assert.equal((await stream.keys.claim(key, body)).found?.firstCounter, 52);
+  assert.deepEqual([await find(), await find()], [52, 52]);
+});
+
+test('a key is looked up in all runs at once, and the oldest use wins', async () => {
+  let [running, most] = [0, 0];
+  const parts = [1, 2, 3, 4].map((index) => {
+    const visit = async (_key, _span, _backwards, visitor) => {
+      most = Math.max(most, ++running);
+      await Promise.resolve();
+      running--;
+      if (index > 1) visitor({ index });
+    };
+    return { after: index - 1, tail: { index }, cursor: () => ({ visit }) };
+  });
+  assert.deepEqual([await recordWithKey(parts, hashOf(1), { from: 1, to: 4 }), most], [2, 4]);
 });
