@@ -249,6 +249,7 @@ async function writeStream(
         await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
     });
     await indexWriter.finish();
+    await indexWriter.compact();
     await proof.finish(indexWriter);
     return outcome;
   } finally {

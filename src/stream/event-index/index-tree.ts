@@ -85,7 +85,7 @@ export class IndexTree {
     { begin, purgedThrough, contains, descendsFrom }: LogHistory,
   ): Promise<IndexTree> {
     const store = new RunStore(options.folder, options.budget.blocks);
-    const stored = await store.load(async (found) => {
+    const choose = async (found: readonly Run[]): Promise<Run[]> => {
       const kept: Run[] = [];
       for (const run of found) {
         const isOwn = run.incarnation === options.incarnation || descendsFrom?.(run.incarnation) === true;
@@ -93,11 +93,14 @@ export class IndexTree {
         const end = kept.findLast(({ isStaged }) => isStaged === run.isStaged)?.tail.index;
         const continues = end === undefined ? run.after <= begin.index : run.after === end;
         const fits = run.isStaged ? run.after >= (end ?? 0) : continues;
-        if (fits && run.purgedThrough >= purgedThrough && (await contains(run.tail))) kept.push(run);
+        if (fits && run.purgedThrough >= purgedThrough) kept.push(run);
       }
-      return kept;
-    });
-    return new IndexTree(options, store, stored, begin);
+      // Requests wait for these reads, and each opens another segment.
+      const matches = await Promise.all(kept.map(({ tail }) => contains(tail)));
+      const foreign = kept.filter((_, at) => !matches[at]);
+      return foreign.length === 0 ? kept : await choose(found.filter((run) => !foreign.includes(run)));
+    };
+    return new IndexTree(options, store, await store.load(choose), begin);
   }
 
   /** The format of new parts. It never decreases. */

@@ -11,6 +11,9 @@ import { plainBytesOf } from './merge-policy.js';
 import type { IndexFormat } from './posting.js';
 import type { Run } from './run.js';
 
+/** The share of an index that a final merge may rewrite. The newest runs are the smallest, so it covers many. */
+const FINAL_MERGE_SHARE = 1 / 6;
+
 export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 'recovered'> {
   readonly indexFolder: IndexFolder;
   readonly purge?: { readonly through: number } | undefined;
@@ -66,6 +69,14 @@ export class IndexWriter {
   finish(): Promise<void> {
     return this.attempt(async (tree) => {
       if (tree.active.logBytes >= LIMITS.indexSmallBytes) await this.flush(tree);
+    });
+  }
+
+  /** Merges the newest runs of a finished index, because every command reads each run. This can take minutes. */
+  compact(): Promise<void> {
+    return this.attempt(async (tree) => {
+      await this.merging;
+      await this.merge(tree, FINAL_MERGE_SHARE * plainBytesOf(tree.runs));
     });
   }
 
@@ -143,13 +154,15 @@ export class IndexWriter {
     if (tree.runs.length >= LIMITS.indexRuns * (2 / 3)) await this.merging;
   }
 
-  /** Never rejects. */
-  private async merge(tree: IndexTree): Promise<void> {
+  /** With `finalBytes`, it merges thoroughly, but at most that much at a time. Never rejects. */
+  private async merge(tree: IndexTree, finalBytes?: number): Promise<void> {
     const removedThrough = this.begin.index;
-    const isAllowed = (inputs: readonly Run[]): boolean => this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
+    const isBuilding = finalBytes === undefined;
+    const isAllowed = (inputs: readonly Run[]): boolean =>
+      (isBuilding || plainBytesOf(inputs) <= finalBytes) && this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
     try {
       for (;;) {
-        const inputs = tree.planMerge({ removedThrough, isQuiet: false, isBuilding: true, isAllowed });
+        const inputs = tree.planMerge({ removedThrough, isQuiet: !isBuilding, isBuilding, isAllowed });
         if (inputs.length === 0) return;
         await tree.merge(inputs, { removedThrough, queue: this.budget.merges, signal: this.closing.signal });
       }

@@ -8,6 +8,8 @@ import { type BlockCache, RunFile } from './run-file.js';
 export type RunContent = (target: RunTarget) => Promise<readonly (FileEntry | RunFile)[]>;
 
 const TEMPORARY = '.tmp';
+/** An interrupted merge can leave hundreds of files, and requests wait until they are deleted. */
+const REMOVALS_AT_ONCE = 4;
 
 /**
  * Creates and deletes the files of runs. A run gets its name by a rename, after all its files are durable, so a crash
@@ -35,10 +37,9 @@ export class RunStore {
     const names = await this.folder.list();
     const marks = names.filter((name) => name.endsWith('.purged'));
     const found: Run[] = [];
-    for (const name of names.filter(isRunName)) {
-      const fault = await faultOf(async () => found.push(await Run.open(this.folder, name, this.cache)));
-      this.corruption ??= fault?.message;
-    }
+    const open = async (name: string): Promise<number> => found.push(await Run.open(this.folder, name, this.cache));
+    const faults = await Promise.all(names.filter(isRunName).map((name) => faultOf(() => open(name))));
+    this.corruption ??= faults.find((fault) => fault !== undefined)?.message;
     for (const run of found) run.purgedThrough = Math.max(run.purgedThrough, ...marks.map((name) => markOf(run, name)));
     const runs = await choose(found.sort(compareRuns));
     for (const name of runs.flatMap(namesOf)) this.used.add(name);
@@ -84,9 +85,15 @@ export class RunStore {
   }
 
   async removeUnused(names: readonly string[]): Promise<void> {
-    for (const name of names)
-      if (!this.used.has(name) && ![...this.unfinished].some((output) => isOutput(name, output)))
-        await this.folder.remove(name);
+    const isUnused = (name: string): boolean =>
+      !this.used.has(name) && ![...this.unfinished].some((output) => isOutput(name, output));
+    for (const left = names.filter(isUnused); left.length > 0; )
+      await Promise.all(
+        left
+          .splice(0, REMOVALS_AT_ONCE)
+          .filter(isUnused)
+          .map((name) => this.folder.remove(name)),
+      );
   }
 
   private async write(header: RunHeader, output: string, content: RunContent): Promise<Run> {
