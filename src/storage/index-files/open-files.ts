@@ -1,6 +1,13 @@
+import { setImmediate } from 'node:timers/promises';
 import { Semaphore } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
 import type { Disk, DiskFile } from '../disk/index.js';
+
+/**
+ * After a page cache miss, the kernel fetches the pages. On a busy node they usually arrive within this many event loop
+ * iterations, in which the thread pool would complete only a few reads.
+ */
+const INLINE_RETRIES = 2;
 
 interface OpenFile {
   readonly opening: Promise<DiskFile | undefined>;
@@ -44,9 +51,15 @@ export class OpenFiles {
   }
 
   /** Returns undefined if the file does not exist, and fewer bytes if it is too short. */
-  read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
+  async read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
+    const mayArrive = this.disk.readInline !== undefined && (this.files.has(path) || this.size >= this.limit);
+    for (let retries = 0; mayArrive && retries < INLINE_RETRIES; retries++) {
+      await setImmediate();
+      const content = this.readInline(path, position, bytes);
+      if (content !== undefined) return content;
+    }
     // The pages may have arrived while this read was queued.
-    return this.reads.run(
+    return await this.reads.run(
       async () => this.readInline(path, position, bytes) ?? (await this.readNow(path, position, bytes)),
     );
   }

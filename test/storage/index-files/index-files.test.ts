@@ -133,3 +133,15 @@ test('cached blocks are read synchronously even if their files exceed the limit 
   await assert.rejects(folder.read(names[3], 2 ** 30, 8), { kind: 'corrupt', message: /truncated/ });
   await assert.rejects(folder.read('other.part', 0, 8), { kind: 'corrupt', message: /missing/ });
 });
+
+test('blocks that arrive soon after a page cache miss need no thread', async (t) => {
+  const block = Buffer.alloc(8);
+  let isCached = false;
+  const openFile = t.mock.fn(async () => ({ read: async () => block, close: async () => undefined }));
+  const openFiles = new OpenFiles({ openFile, readInline: () => (isCached ? block : undefined) }, 1);
+  await openFiles.read('open', 0, 8);
+  const reads = Array.from({ length: 100 }, (_, file) => openFiles.read(`${file}`, 0, 8));
+  await setImmediate();
+  isCached = true;
+  assert.deepEqual([new Set(await Promise.all(reads)), openFile.mock.callCount()], [new Set([block]), 1]);
+});
