@@ -21,12 +21,17 @@ test(
   }),
 );
 
-test('diagnose reports an index while it is being built', (t) =>
-  withTestCluster({ nodes: 1 }, async ({ client }) => {
+test('diagnose reports an index build as a failure on the leader, and as a warning on a follower', (t) =>
+  withTestCluster({ nodes: 2 }, async ({ client, leader }) => {
     const find = async () => (await client.diagnose()).filter(({ check }) => check === 'index');
     assert.deepEqual(await find(), []);
+    t.mock.getter(EventIndex.prototype, 'isBuilding', () => true);
     t.mock.getter(EventIndex.prototype, 'lagEvents', () => 1_000_000);
-    const [finding] = await find();
-    assert.deepEqual([finding?.severity, finding?.node, finding?.stream], ['warning', FIRST_ACTOR, 'default']);
-    assert.match(finding?.evidence ?? '', /lacks 1000000 events/);
+    const findings = await find();
+    assert.deepEqual(findings.map(({ node }) => node).sort(), [FIRST_ACTOR, FIRST_ACTOR + 1]);
+    for (const { severity, node, stream, evidence } of findings) {
+      assert.deepEqual([severity, stream], [node === leader() ? 'failure' : 'warning', 'default']);
+      assert.match(evidence, /1000000 events left/);
+      assert.match(evidence, node === leader() ? /wait or fail with NOT_READY/ : /go to the leader/);
+    }
   })());
