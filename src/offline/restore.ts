@@ -20,10 +20,10 @@ import {
   writeRestoreNotes,
 } from '../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
-import { type LevelStorage, PurgeProof } from '../storage/index.js';
+import type { LevelStorage } from '../storage/index.js';
 import { nodeDisk, pathExists } from '../storage/level/index.js';
 import { IndexWriter } from '../stream/event-index/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
+import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../wire/index.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
 import {

@@ -33,7 +33,6 @@ export {
   SyncProbe,
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';
-export { PurgeProof } from './purge-proof.js';
 export type { QuarantinePolicy } from './quarantine.js';
 export type { RepairObserver } from './segment/index.js';
 export { type LevelStorage, openStorage, type StorageOptions } from './storage.js';

@@ -1,7 +1,6 @@
 /** Stores one log segment: its LevelDB database, header, footer and checkpoint. */
 
 export { type PreparedSegment, prepareSegment } from './prepared-segment.js';
-export { mayQuoteEvents } from './quoting-records.js';
 export { CorruptSegmentError, Segment, stopAtCorruption } from './segment.js';
 export { type ContentsSummary, SegmentContents, termAt } from './segment-contents.js';
 export {

@@ -1,9 +1,10 @@
-import { CounterSet, counter, type LogIndex, logIndex } from '../base/index.js';
-import { decodeErasure, type Erased, recurringRecordsOf, StreamMachine } from '../machine/stream/index.js';
-import type { IndexWriter } from '../stream/event-index/index.js';
-import { purgeRecord, type StreamLog } from '../stream/index.js';
-import { type Checkpoint, type LogRecord, sha256Hex } from '../wire/index.js';
-import { mayQuoteEvents } from './segment/index.js';
+import { CounterSet, counter, type LogIndex, logIndex } from '../../base/index.js';
+import { decodeErasure, type Erased, recurringRecordsOf, StreamMachine } from '../../machine/stream/index.js';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
+import type { IndexWriter } from '../event-index/index.js';
+import type { StreamLog } from '../ports.js';
+import { purgeRecord } from './purged-record.js';
+import { mayQuoteEvents } from './quoting-records.js';
 
 const DERIVED_DATA: Erased = { through: logIndex(Number.MAX_SAFE_INTEGER), counters: CounterSet.EMPTY };
 
