@@ -20,7 +20,9 @@ async function stuckScans(context: TestContext, request: object) {
   Object.assign(LIMITS, { readChunkBytes: 4096, readWaitMs: 1 });
   const batches = Array.from({ length: RECORDS }, (_, at) => ({ namespaces: [`/a/${at}`], movesMs: 0, joins: false }));
   const { stream } = await streamOf(batches);
-  await readWith(stream, { filter: { globs: ['/a/1'], where: [] } });
+  // Indexing also reads the log, so it must finish before the reads are counted.
+  await stream.index.query(stream.group.state.appliedIndex, () => undefined);
+  await until('the index is complete', () => stream.index.lagEvents === 0);
   const [resources, gone] = [new ReadResources(), new AbortController()];
   const hanging: (() => void)[] = [];
   const read = stream.group.read.bind(stream.group);
