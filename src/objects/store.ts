@@ -6,6 +6,8 @@ export interface ObjectInfo {
   readonly bytes: number;
   /** Unix milliseconds, by the store's clock. */
   readonly modifiedAt: number;
+  /** Whether the object is in cold storage, from which it cannot be read directly. */
+  readonly isArchived?: boolean;
 }
 
 /**

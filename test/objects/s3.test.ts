@@ -63,7 +63,7 @@ test('a truncated download is repeated, a silent server times out, and a signal 
   const { open } = await scripted(context, [cut, ok('whole'), () => cancel.abort(new Error('stopped'))]);
   assert.equal(String(await open().get('a')), 'whole');
   await assert.rejects(open({}, { signal: cancel.signal }).get('a'), /stopped/);
-  await assert.rejects(open({}, { timing: { backoffMs: 1, idleMs: 10 } }).get('a'), /no response within 10 ms/);
+  await assert.rejects(open({}, { timing: { backoffMs: 1, idleMs: 10 } }).get('a'), /no response within 80 ms/);
 });
 
 test('a refusal names its remedy after one request, and only NoSuchKey means a missing object', async (context) => {
@@ -132,4 +132,83 @@ test('the bucket is part of the host name only at AWS, and only without dots', (
   assert.equal(bucketUrlOf({}, 'a.b'), 'https://s3.us-east-1.amazonaws.com/a.b');
   assert.equal(bucketUrlOf({ AWS_ENDPOINT_URL: 'https://s3.example/' }, 'b'), 'https://s3.example/b');
   assert.throws(() => bucketUrlOf({ AWS_ENDPOINT_URL: 'localhost:9000' }, 'b'), /AWS_ENDPOINT_URL is not/);
+});
+
+const denied = (message) => (response) =>
+  response.writeHead(403).end(`<Error><Code>AccessDenied</Code><Message>${message}</Message></Error>`);
+
+test('a temporary redirect, an error with status 200 and a garbled listing are retried', async (context) => {
+  const declared = ok('<?xml version="1.0"?>\n<Error><Code>NoSuchKey</Code></Error>');
+  for (const step of [error(307, 'TemporaryRedirect'), error(200, 'InternalError'), declared]) {
+    const { requests, open } = await scripted(context, [step, ok(), step, ok('whole'), step, ok()]);
+    await open().put('a', Buffer.from('abc'));
+    assert.equal(String(await open().get('a')), 'whole');
+    await open().delete('a');
+    assert.equal(requests.length, 6);
+  }
+  const { open } = await scripted(context, [ok('<ListBucketResult>'), page('a')]);
+  assert.equal((await open().list('')).length, 1);
+});
+
+test("a refusal names the object and the server's reason, without credentials", async (context) => {
+  const step = denied(`ann-id with to/ken or to%2Fken (${'0f'.repeat(32)})\n lacks kms:Decrypt`);
+  const { open } = await scripted(context, [step]);
+  await assert.rejects(open({ AWS_ACCESS_KEY_ID: 'ann-id', AWS_SESSION_TOKEN: 'to/ken' }).get('data/a'), {
+    message:
+      'cannot read s3://b/shop/data/a: the server refused the request ' +
+      '(HTTP 403 AccessDenied: [hidden] with [hidden] or [hidden] ([hidden]) lacks kms:Decrypt)',
+  });
+  const plain = await scripted(context, [denied('Access Denied')]);
+  await assert.rejects(plain.open().delete('a'), /the credentials must allow/);
+});
+
+test('an object that is denied counts as missing only if a listing lacks it', async (context) => {
+  const { open } = await scripted(context, [denied(''), page('ab'), denied(''), page('a')]);
+  assert.equal(await open().get('a'), undefined);
+  await assert.rejects(open().get('a'), UNAVAILABLE);
+});
+
+test('a listing marks archived objects, and reading one names the cause', async (context) => {
+  const entries = ['DEEP_ARCHIVE', 'GLACIER', 'GLACIER_IR', 'STANDARD'].map(
+    (name) => `<Contents><Key>shop/${name}</Key><StorageClass>${name}</StorageClass></Contents>`,
+  );
+  const listing = ok(`<ListBucketResult>${entries.join('')}</ListBucketResult>`);
+  const { open } = await scripted(context, [listing, error(403, 'InvalidObjectState')]);
+  assert.deepEqual(
+    (await open().list('')).flatMap(({ key, isArchived }) => (isArchived ? key : [])),
+    ['DEEP_ARCHIVE', 'GLACIER'],
+  );
+  await assert.rejects(open().get('a'), /shop\/a: the object is archived.*lifecycle rule/);
+});
+
+test('a bucket that keeps deleted versions causes one warning', async (context) => {
+  const marked = (response) => response.writeHead(204, { 'x-amz-delete-marker': 'true' }).end();
+  const warnings = [];
+  const store = (await scripted(context, [ok(), marked])).open({}, { onWarning: (text) => warnings.push(text) });
+  for (const count of [0, 1, 1]) {
+    await store.delete('a');
+    assert.equal(warnings.length, count);
+  }
+  assert.match(warnings[0], /keeps deleted objects.*erased events/);
+});
+
+test('the wait for a response grows with the size of an upload, and after each timeout', async (context) => {
+  const { open } = await scripted(context, [() => undefined]);
+  const store = open({}, { timing: { backoffMs: 1, idleMs: 4 } });
+  await assert.rejects(store.put('a', Buffer.alloc(3 * 1024 ** 2)), /no response within 100 ms/);
+  await assert.rejects(store.list(''), /no response within 4 ms/);
+});
+
+test('with a retry period, an outage is reported and outlasted, but a wrong address is not', async (context) => {
+  const warnings = [];
+  const options = { retryForMs: 600_000, timing: { backoffMs: 0 }, onWarning: (text) => warnings.push(text) };
+  const reset = (response) => response.destroy();
+  const outage = [...new Array(6).fill(error(503, 'SlowDown')), reset];
+  const { open } = await scripted(context, [...outage, ok('whole'), reset]);
+  assert.equal(String(await open({}, options).get('a')), 'whole');
+  await assert.rejects(open({}, options).get('a'), /unreachable/);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /HTTP 503 SlowDown.*Retrying for up to 10 minutes/);
+  const failing = await scripted(context, [error(503, 'SlowDown')]);
+  await assert.rejects(failing.open({}, { ...options, retryForMs: 20 }).get('a'), UNAVAILABLE);
 });

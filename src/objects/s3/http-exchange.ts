@@ -15,7 +15,7 @@ export interface HttpResponse {
   readonly body: Buffer;
 }
 
-const IDLE_MS = 10_000;
+export const IDLE_MS = 10_000;
 const RESPONSE_BYTES_MAX = 1024 ** 3;
 
 /** Sends one request. Unlike `fetch`, it does not copy the body, and it can time out on silence. */

@@ -1,3 +1,4 @@
+import type { Credentials } from './credentials.js';
 import type { HttpResponse } from './http-exchange.js';
 import { rootOf, textOf } from './xml.js';
 
@@ -19,26 +20,58 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['InvalidToken', 'the credentials were rejected; check AWS_SESSION_TOKEN'],
   ['RequestTimeTooSkewed', "this machine's clock differs from the server's; correct it"],
   ['AuthorizationHeaderMalformed', 'the signature was rejected; check AWS_REGION and AWS_ACCESS_KEY_ID'],
+  [
+    'InvalidObjectState',
+    'the object is archived; move it back to a standard storage class, and remove the lifecycle rule',
+  ],
 ]);
 
 const TRANSIENT_CODES = ['RequestTimeout', 'BadDigest', 'IncompleteBody', 'OperationAborted', 'ExpiredToken'];
+const TRANSIENT_STATUSES = [200, 307, 408, 429];
+const REASON_LENGTH_MAX = 500;
 
-/** Omits the server's own message, which can quote the credentials. */
-export async function refusalOf(response: HttpResponse, region: string): Promise<Refusal> {
+export function transientFailure(explanation: string): Refusal {
+  return { code: '', isTransient: true, retryAfterMs: 0, explanation };
+}
+
+/** A server that fails after it has sent status 200 puts the error in the body. No backup object is XML. */
+export function isSuccess({ status, body }: HttpResponse): boolean {
+  return (
+    (status === 200 || status === 204) && !/^\s*(<\?xml[^>]*>\s*)?<Error[\s>]/.test(body.toString('utf8', 0, 1024))
+  );
+}
+
+export async function refusalOf(response: HttpResponse, region: string, credentials: Credentials): Promise<Refusal> {
   const { status, headers, body } = response;
-  const code = /^[\w.]{1,64}$/.exec(textOf(await rootOf(body), 'Code'))?.[0] ?? '';
-  const isTransient = status >= 500 || status === 429 || status === 408 || TRANSIENT_CODES.includes(code);
+  const root = await rootOf(body);
+  const code = /^[\w.]{1,64}$/.exec(textOf(root, 'Code'))?.[0] ?? '';
+  const isTransient = status >= 500 || TRANSIENT_STATUSES.includes(status) || TRANSIENT_CODES.includes(code);
   const actualRegion = headers['x-amz-bucket-region'] || region;
+  const reason = REMEDIES.has(code) ? '' : reasonOf(textOf(root, 'Message'), credentials);
   const remedy =
     actualRegion !== region && status <= 400
       ? `the bucket is in another region; set AWS_REGION=${actualRegion}`
-      : (REMEDIES.get(code) ?? remedyOfStatus(status, isTransient));
+      : (REMEDIES.get(code) ?? remedyOfStatus(status, isTransient, reason));
   const retryAfterMs = 1000 * Number(headers['retry-after']) || 0;
-  return { code, isTransient, retryAfterMs, explanation: `${remedy} (HTTP ${status}${code && ` ${code}`})` };
+  const explanation = `${remedy} (HTTP ${status}${code && ` ${code}`}${reason && `: ${reason}`})`;
+  return { code, isTransient, retryAfterMs, explanation };
 }
 
-function remedyOfStatus(status: number, isTransient: boolean): string {
+/** A server's message can quote the credentials or the signature. Returns an empty string if it adds nothing. */
+function reasonOf(message: string, { accessKeyId, secretAccessKey, sessionToken }: Credentials): string {
+  if (/^(access ?denied|forbidden)\.?$/i.test(message)) return '';
+  return [sessionToken, secretAccessKey, accessKeyId]
+    .flatMap((secret) => (secret === '' ? [] : [secret, encodeURIComponent(secret)]))
+    .reduce((text, secret) => text.replaceAll(secret, '[hidden]'), message)
+    .replace(/[0-9a-f]{64}/g, '[hidden]')
+    .replace(/[\s\p{C}]+/gu, ' ')
+    .trim()
+    .slice(0, REASON_LENGTH_MAX);
+}
+
+function remedyOfStatus(status: number, isTransient: boolean, reason: string): string {
   if (isTransient) return 'the server is failing or throttling requests; check its status';
+  if (reason !== '') return 'the server refused the request';
   if (status === 401 || status === 403)
     return 'access was denied; the credentials must allow listing, reading, writing and deleting objects';
   return 'the server refused the request; check the bucket, AWS_ENDPOINT_URL and AWS_REGION';

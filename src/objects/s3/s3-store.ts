@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { XmlElement } from '@rgrove/parse-xml';
-import { messageOf } from '../../base/index.js';
 import type { BucketLocation } from '../location.js';
 import {
   checkedKey,
@@ -12,87 +11,98 @@ import {
   sortedByKey,
   unavailable,
 } from '../store.js';
-import { CredentialSource } from './credentials.js';
-import { bucketUrlOf, regionOf, type Variables } from './endpoint.js';
-import { exchange, type HttpRequest, type HttpResponse } from './http-exchange.js';
-import { type Refusal, refusalOf } from './refusal.js';
+import type { HttpResponse } from './http-exchange.js';
+import type { Refusal } from './refusal.js';
+import { type S3Options, S3Requests } from './s3-requests.js';
 import { childrenOf, rootOf, textOf } from './xml.js';
 
-export interface S3Options {
-  /** Cancels the requests in flight and all later ones. */
-  readonly signal?: AbortSignal | undefined;
-  /** The source of the AWS variables. Default: `process.env`. */
-  readonly env?: Variables | undefined;
-  /** Tests shorten the waits. */
-  readonly timing?: { readonly idleMs?: number; readonly backoffMs: number };
-}
-
-const ATTEMPTS = 4;
-const BACKOFF_MS = 200;
-const BACKOFF_MAX_MS = 10_000;
+const ARCHIVE_CLASSES = ['GLACIER', 'DEEP_ARCHIVE'];
 /** About half a millisecond of hashing. */
 const HASH_SLICE_BYTES = 256 * 1024;
 
 /** Uses only the four calls that every S3-compatible server has, and no conditional or multipart writes. */
 export class S3Store implements ObjectStore {
   readonly url: string;
-  readonly #env: Variables;
   private readonly location: BucketLocation;
-  private readonly options: Omit<S3Options, 'env'>;
-  private readonly credentials: CredentialSource;
+  private readonly requests: S3Requests;
+  /** Cleared after its first call. */
+  private warnOfVersions: S3Options['onWarning'];
 
-  constructor(location: BucketLocation, { env = process.env, ...options }: S3Options) {
+  constructor(location: BucketLocation, options: S3Options) {
     this.url = `s3://${location.bucket}/${location.prefix}`.slice(0, -1);
-    this.#env = env;
     this.location = location;
-    this.options = options;
-    this.credentials = new CredentialSource(env, options.signal);
+    this.requests = new S3Requests(location.bucket, options);
+    this.warnOfVersions = options.onWarning;
   }
 
   async put(key: string, body: Buffer): Promise<void> {
     // Some servers ignore the SHA-256 headers, but all check this one. The signature covers it.
     const headers = { 'content-md5': await md5Of(body), 'content-type': 'application/octet-stream' };
-    await this.send('write to', this.pathOf(key), { method: 'PUT', headers, body });
+    const outcome = await this.requests.send({ method: 'PUT', target: this.pathOf(key), headers, body, parse: whole });
+    // Each write has a new name, which would make one lasting problem look like many.
+    if (!('result' in outcome)) throw unavailable(`cannot write to ${this.url}: ${outcome.explanation}`);
   }
 
   async get(key: string): Promise<Buffer | undefined> {
-    return await this.send('read', this.pathOf(key), { method: 'GET' });
+    const outcome = await this.requests.send({ method: 'GET', target: this.pathOf(key), parse: whole });
+    if ('result' in outcome) return outcome.result.body;
+    if (isMissing(outcome)) return undefined;
+    // If the permission to list is limited to a prefix, S3 denies access to a missing object.
+    if (outcome.code === 'AccessDenied' && !(await this.isListed(key).catch(() => true))) return undefined;
+    throw unavailable(`cannot read ${this.url}/${key}: ${outcome.explanation}`);
   }
 
   async delete(key: string): Promise<void> {
-    await this.send('delete from', this.pathOf(key), { method: 'DELETE' });
+    const outcome = await this.requests.send({ method: 'DELETE', target: this.pathOf(key), parse: whole });
+    if (!('result' in outcome)) {
+      if (isMissing(outcome)) return;
+      throw unavailable(`cannot delete ${this.url}/${key}: ${outcome.explanation}`);
+    }
+    if (outcome.result.headers['x-amz-delete-marker'] !== 'true') return;
+    this.warnOfVersions?.(
+      `${this.url} keeps deleted objects as old versions, so erased events stay in it after their purge. ` +
+        'Make sure that a lifecycle rule expires noncurrent versions, or use a bucket without versioning',
+    );
+    this.warnOfVersions = undefined;
   }
 
   async list(prefix: string): Promise<ObjectInfo[]> {
     const objects = new Map<string, ObjectInfo>();
-    for await (const page of this.pages(prefix, ''))
+    for await (const page of this.pages(checkedPrefix(prefix)))
       for (const entry of childrenOf(page, 'Contents')) {
         const key = textOf(entry, 'Key').slice(this.location.prefix.length);
         const modifiedAt = Date.parse(textOf(entry, 'LastModified'));
-        if (isKey(key)) objects.set(key, { key, bytes: Number(textOf(entry, 'Size')), modifiedAt });
+        const isArchived = ARCHIVE_CLASSES.includes(textOf(entry, 'StorageClass'));
+        if (isKey(key)) objects.set(key, { key, bytes: Number(textOf(entry, 'Size')), modifiedAt, isArchived });
       }
     return sortedByKey([...objects.values()]);
   }
 
   async folders(prefix: string): Promise<string[]> {
     const names = new Set<string>();
-    for await (const page of this.pages(prefix, '&delimiter=%2F'))
+    for await (const page of this.pages(checkedPrefix(prefix), '&delimiter=%2F'))
       for (const entry of childrenOf(page, 'CommonPrefixes'))
         names.add(/([^/]*)\/?$/.exec(textOf(entry, 'Prefix'))?.[1] ?? '');
     return [...names].filter(isKey).sort();
   }
 
+  private async isListed(key: string): Promise<boolean> {
+    for await (const page of this.pages(key))
+      if (childrenOf(page, 'Contents').some((entry) => textOf(entry, 'Key') === this.location.prefix + key))
+        return true;
+    return false;
+  }
+
   /** Rejects instead of ending early, because a caller would take the unlisted objects for deleted. */
-  private async *pages(prefix: string, parameters: string): AsyncGenerator<XmlElement> {
-    const query = `?list-type=2&prefix=${encoded(this.location.prefix + checkedPrefix(prefix))}${parameters}`;
+  private async *pages(prefix: string, parameters = ''): AsyncGenerator<XmlElement> {
+    const query = `?list-type=2&prefix=${encoded(this.location.prefix + prefix)}${parameters}`;
     const seen = new Set<string>();
     for (let token = ''; !seen.has(token); ) {
       seen.add(token);
-      const body = await this.send('list', query + (token && `&continuation-token=${encoded(token)}`), {
-        method: 'GET',
-      });
-      const page = body && (await rootOf(body));
-      if (page?.name !== 'ListBucketResult') break;
+      const target = query + (token && `&continuation-token=${encoded(token)}`);
+      const outcome = await this.requests.send({ method: 'GET', target, parse: pageOf });
+      if (!('result' in outcome)) throw unavailable(`cannot list ${this.url}: ${outcome.explanation}`);
+      const page = outcome.result;
       yield page;
       if (textOf(page, 'IsTruncated') !== 'true') return;
       token = textOf(page, 'NextContinuationToken');
@@ -103,47 +113,19 @@ export class S3Store implements ObjectStore {
   private pathOf(key: string): string {
     return `/${(this.location.prefix + checkedKey(key)).split('/').map(encoded).join('/')}`;
   }
+}
 
-  /** Resolves to the response's body, or to undefined if the object does not exist. */
-  private async send(action: string, target: string, request: HttpRequest): Promise<Buffer | undefined> {
-    const { signal, timing } = this.options;
-    const url = new URL(bucketUrlOf(this.#env, this.location.bucket) + target);
-    for (let attempt = 1; ; attempt++) {
-      const result = await this.attempt(url, request);
-      if (Buffer.isBuffer(result)) return result;
-      if (result.code === 'NoSuchKey' && request.method !== 'PUT') return undefined;
-      if (!result.isTransient || attempt === ATTEMPTS)
-        throw unavailable(`cannot ${action} ${this.url}: ${result.explanation}`);
-      const backoffMs = (timing?.backoffMs ?? BACKOFF_MS) * 2 ** (attempt - 1) * (0.5 + Math.random() / 2);
-      const waitMs = Math.min(BACKOFF_MAX_MS, Math.max(backoffMs, result.retryAfterMs));
-      await sleep(waitMs, undefined, { signal }).catch(() => signal?.throwIfAborted());
-    }
-  }
+function whole(response: HttpResponse): HttpResponse {
+  return response;
+}
 
-  private async attempt(url: URL, request: HttpRequest): Promise<Buffer | Refusal> {
-    const { signal, timing } = this.options;
-    const headers = await this.signedHeaders(url, request);
-    let response: HttpResponse;
-    try {
-      response = await exchange(url, { ...request, headers, signal, idleMs: timing?.idleMs });
-    } catch (error) {
-      signal?.throwIfAborted();
-      const cause = messageOf(error instanceof AggregateError ? error.errors[0] : error);
-      const explanation = `${url.origin} is unreachable (${cause}); check the network and AWS_ENDPOINT_URL`;
-      return { code: '', isTransient: true, retryAfterMs: 0, explanation };
-    }
-    if (response.status === 200 || response.status === 204) return response.body;
-    if ([400, 401, 403].includes(response.status)) this.credentials.invalidate();
-    return await refusalOf(response, regionOf(this.#env));
-  }
+async function pageOf({ body }: HttpResponse): Promise<XmlElement | undefined> {
+  const root = await rootOf(body);
+  return root?.name === 'ListBucketResult' ? root : undefined;
+}
 
-  private async signedHeaders(url: URL, { method, headers = {} }: HttpRequest): Promise<Record<string, string>> {
-    const { AwsV4Signer } = await import('aws4fetch');
-    const { expiresMs: _expiresMs, ...credentials } = await this.credentials.current();
-    const region = regionOf(this.#env);
-    const signer = new AwsV4Signer({ url: url.href, method, headers, service: 's3', region, ...credentials });
-    return Object.fromEntries((await signer.sign()).headers);
-  }
+function isMissing({ code, isTransient }: Refusal): boolean {
+  return code === 'NoSuchKey' && !isTransient;
 }
 
 /** Escapes as the signature does, which is stricter than `encodeURIComponent`. */
