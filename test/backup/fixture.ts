@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ContinuousBackupOptions } from '../../src/backup/continuous-backup.js';
+import type { ContinuousBackupOptions } from '../../src/backup/bucket/continuous-backup.js';
+import { decodeObject } from '../../src/backup/bucket/object-format.js';
 import { type BackedUpStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.js';
-import { decodeObject } from '../../src/backup/object-format.js';
 import { ERASED_NAMESPACE } from '../../src/event/index.js';
 import { batchesOf, eventsOf, type LogRecord } from '../../src/wire/index.js';
 import { MemoryObjects } from '../support/memory-objects.js';

@@ -1,4 +1,4 @@
-import type { BackupSource, SourcePart } from '../../src/backup/backup-source.js';
+import type { BackupSource, SourcePart } from '../../src/backup/bucket/backup-source.js';
 import { actorId, CounterSet, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
 import type { RecordKind } from '../../src/machine/index.js';

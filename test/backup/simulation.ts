@@ -1,6 +1,6 @@
 /** Two writers and a reader share a faulty bucket, which must restore correctly after every request. */
 import assert from 'node:assert/strict';
-import type { BackupSource } from '../../src/backup/backup-source.js';
+import type { BackupSource } from '../../src/backup/bucket/backup-source.js';
 import { type BackedUpStream, type ContinuousBackup, listHistories } from '../../src/backup/index.js';
 import { FlotillaError, type Random, seededRandom } from '../../src/base/index.js';
 import type { ObjectStore } from '../../src/objects/index.js';

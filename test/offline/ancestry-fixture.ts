@@ -2,7 +2,7 @@ import { cpSync } from 'node:fs';
 import { actorId } from '../../src/base/index.js';
 import type { CheckpointStore, FlotillaClient } from '../../src/client/index.js';
 import { latestOf, openFolder } from '../../src/offline/new-cluster-membership.js';
-import { memberFolder } from '../../src/offline/rebuild/plan.js';
+import { memberFolder } from '../../src/offline/repair/rebuild/plan.js';
 import { DEFAULT_GROUP } from '../../src/stream/index.js';
 import { encodeMembership, sealRecord } from '../../src/wire/index.js';
 

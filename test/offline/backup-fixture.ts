@@ -1,7 +1,7 @@
+import { BackupFolder, type BackupManifest } from '../../src/backup/directory/backup-folder.js';
+import { BackupWriter } from '../../src/backup/directory/backup-writer.js';
 import { actorId, counter, logIndex, term } from '../../src/base/index.js';
 import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/event/index.js';
-import { BackupFolder, type BackupManifest } from '../../src/offline/backup-folder.js';
-import { BackupWriter } from '../../src/offline/backup-writer.js';
 import type { Disk } from '../../src/storage/disk/disk.js';
 import {
   type Checkpoint,

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { readBackupList } from '../../src/backup/directory/backup-list.js';
 import { FlotillaError } from '../../src/base/index.js';
-import { readBackupList } from '../../src/offline/backup-list.js';
 import {
   type BackupOptions,
   backUp,

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId } from '../../src/base/index.js';
-import { inspectSurvivor, recoverSurvivor } from '../../src/offline/force-new-cluster.js';
+import { inspectSurvivor, recoverSurvivor } from '../../src/offline/repair/force-new-cluster.js';
 import type { Disk } from '../../src/storage/index.js';
 import { nodeDisk } from '../../src/storage/level/node-disk.js';
 import { incarnationOf } from '../../src/stream/index.js';

@@ -3,9 +3,9 @@ import { readFileSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, groupId, term } from '../../src/base/index.js';
-import { withStoppedStream } from '../../src/offline/dump.js';
-import { inspectNode } from '../../src/offline/inspect-node.js';
-import { verifyNode } from '../../src/offline/verify-node.js';
+import { withStoppedStream } from '../../src/offline/inspect/dump.js';
+import { inspectNode } from '../../src/offline/inspect/inspect-node.js';
+import { verifyNode } from '../../src/offline/inspect/verify-node.js';
 import { copyOf, INCARNATION, membershipOf, newNode, RecordChain, scratchDirectory } from '../storage/fixture.js';
 
 const GROUPS = [0, 1, 2].map(groupId);

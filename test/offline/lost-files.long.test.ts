@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { repairNode, salvageStream, verifyNode } from '../../src/offline/index.js';
-import { openReplicaFolder } from '../../src/offline/salvage/replica-folder.js';
+import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.js';
 import { copyOf, scratchDirectory } from '../storage/fixture.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { until } from '../support/until.js';

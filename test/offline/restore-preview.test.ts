@@ -6,7 +6,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { encodeContent } from '../../src/machine/content.js';
 import type { RecordKind } from '../../src/machine/index.js';
 import { previewRestore, type RestoreSelection, restoreFrom } from '../../src/offline/index.js';
-import { LogCut } from '../../src/offline/restore-point.js';
+import { LogCut } from '../../src/offline/restore/restore-point.js';
 import { sealRecord, tailAfter } from '../../src/wire/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { until } from '../support/until.js';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { openObjectStore } from '../../src/objects/index.js';
-import { openBucket } from '../../src/offline/restore-bucket.js';
-import { RestoreWarnings } from '../../src/offline/restore-source.js';
+import { openBucket } from '../../src/offline/restore/restore-bucket.js';
+import { RestoreWarnings } from '../../src/offline/restore/restore-source.js';
 import { Site } from '../backup/fixture.js';
 import { scratchRoot } from '../support/scratch-root.js';
 

@@ -13,9 +13,9 @@ import {
   SCHEDULE_FLAG,
   writeBatchHeader,
 } from '../../src/event/index.js';
-import { examineRecord } from '../../src/offline/salvage/found-records.js';
-import { resealed } from '../../src/offline/salvage/placeholders.js';
-import { salvagedAfter } from '../../src/offline/salvage/salvaged-record.js';
+import { examineRecord } from '../../src/offline/repair/salvage/found-records.js';
+import { resealed } from '../../src/offline/repair/salvage/placeholders.js';
+import { salvagedAfter } from '../../src/offline/repair/salvage/salvaged-record.js';
 import { EMPTY_LOG_TAIL, partsOf } from '../../src/wire/index.js';
 
 function part(flags: number, base: number, content: string | Uint8Array): Buffer {

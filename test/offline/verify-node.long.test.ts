@@ -8,9 +8,9 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { actorId, logIndex } from '../../src/base/index.js';
 import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { withStoppedStream } from '../../src/offline/dump.js';
-import { inspectNode } from '../../src/offline/inspect-node.js';
-import { type Verification, verifyNode } from '../../src/offline/verify-node.js';
+import { withStoppedStream } from '../../src/offline/inspect/dump.js';
+import { inspectNode } from '../../src/offline/inspect/inspect-node.js';
+import { type Verification, verifyNode } from '../../src/offline/inspect/verify-node.js';
 import {
   append,
   checksums,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, groupId, logIndex, seededRandom, term } from '../../src/base/index.js';
 import { verifyNode } from '../../src/offline/index.js';
-import { ReplicaCopy } from '../../src/offline/salvage/replica-copy.js';
-import { openReplicaFolder } from '../../src/offline/salvage/replica-folder.js';
+import { ReplicaCopy } from '../../src/offline/repair/salvage/replica-copy.js';
+import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.js';
 import { isDataLoss, TwoSlotFile, unlessDataLoss } from '../../src/storage/disk/index.js';
 import { nodeDisk } from '../../src/storage/index.js';
 import {

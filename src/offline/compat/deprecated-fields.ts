@@ -3,7 +3,7 @@ import { type Member, present } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { ClusterState } from '../../machine/cluster/index.js';
 import type { Membership } from '../../wire/index.js';
-import type { BackupSummary } from '../backup.js';
+import type { BackupSummary } from '../backup/backup.js';
 
 /** Describes the restored stream `default`. */
 export interface DeprecatedRestoredFields {

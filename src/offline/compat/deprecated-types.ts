@@ -1,5 +1,5 @@
 /** Earlier names of exported types. */
-import type { Corruption, RepairAction } from '../verify-group.js';
+import type { Corruption, RepairAction } from '../inspect/verify-group.js';
 
 /** @deprecated Use `Corruption`. */
 export type Damage = Corruption;

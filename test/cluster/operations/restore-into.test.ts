@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
 import type { FlotillaClient, LogCopy } from '../../../src/client/index.js';
-import { BackupFolder } from '../../../src/offline/backup-folder.js';
 import { encodeCheckpoint } from '../../../src/wire/index.js';
 import { assertAfterGap } from '../../support/clients/after-gap.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';

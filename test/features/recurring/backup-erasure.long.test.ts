@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BackupFolder } from '../../../src/offline/backup-folder.js';
+import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
 import {
   backUp,
   eraseInBackup,

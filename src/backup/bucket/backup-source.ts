@@ -1,0 +1,30 @@
+import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../wire/index.js';
+
+export interface TimedCatalogue {
+  readonly copy: CatalogueCopy;
+  readonly takenMs: number;
+}
+
+export type SourcePart =
+  | {
+      readonly kind: 'start';
+      readonly start: {
+        readonly throughIndex: number;
+        readonly confirmed: boolean;
+        readonly checkpoint: Uint8Array | undefined;
+      };
+    }
+  | { readonly kind: 'records'; readonly records: readonly LogRecord[] };
+
+/** The cluster that a round copies. */
+export interface BackupSource {
+  /** Oldest first. The last one is current, and the others are versions that an outage kept from being uploaded. */
+  readonly catalogues: readonly TimedCatalogue[];
+  /** Whether the stream is known to have nothing to upload after this index. This lets idle streams stay quiescent. */
+  isUnchanged?(stream: CopiedStream, index: number): boolean;
+  /**
+   * Reads committed records. Without `after`, it starts with the log's first checkpoint. Throws POSITION_REMOVED if
+   * retention has passed `after`, and POSITION_MISMATCH only if this incarnation certainly lacks that record.
+   */
+  readLog(stream: CopiedStream, after: LogTail | undefined): AsyncIterable<SourcePart>;
+}

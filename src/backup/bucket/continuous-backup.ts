@@ -1,0 +1,234 @@
+import { LIMITS } from '../../base/index.js';
+import { Ancestry } from '../../machine/stream/index.js';
+import type { LogTail } from '../../wire/index.js';
+import type { BackupGap } from '../model/chunk-builder.js';
+import type { BackupSource } from './backup-source.js';
+import { type Bucket, HistoryObjects } from './history-objects.js';
+import { completeMsOf, gapsOfStream, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
+import { damagesOf, type HistoryView, isSweptBefore, loadView } from './history-view.js';
+import { HistoryWriter, type UploadResult } from './history-writer.js';
+import {
+  erasuresWithin,
+  historyIdsIn,
+  inheritedErasures,
+  isKeyMismatch,
+  replacementsOf,
+  siblingsOf,
+} from './lineage.js';
+import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.js';
+
+export interface ContinuousBackupOptions extends Bucket {
+  readonly clusterId: string;
+  /** Distinguishes this cluster from a copy with the same id, after their logs have diverged. */
+  readonly branch?: string | undefined;
+  readonly keepMs: number;
+  readonly purgeDelayMs: number;
+  readonly utcMs: () => number;
+}
+
+export interface BackupStatus {
+  readonly history: string;
+  readonly uploadedMs: number | undefined;
+  readonly streams: readonly StreamStatus[];
+  /** Each is a sentence with a remedy. */
+  readonly problems: readonly string[];
+}
+
+interface StreamStatus {
+  readonly name: string;
+  readonly incarnation: string;
+  readonly tail: LogTail;
+  /** All records that were committed by this time are in the bucket. */
+  readonly completeMs: number | undefined;
+  readonly firstCounter: number;
+  readonly lastCounter: number;
+  readonly gaps: readonly BackupGap[];
+  /** The events of all erasure records up to this index have been deleted from the bucket. */
+  readonly purgedThrough: number;
+  /** Whether a deleted stream of this name, or an earlier history, may hold events that the stream lacks. */
+  readonly hasRelatives: boolean;
+}
+
+interface Ancestor {
+  readonly id: string;
+  readonly maintenance: Maintenance;
+  view: HistoryView;
+}
+
+/** A purge waits for this share of its delay beyond it, so that routine erasures share the rewriting. */
+const PURGE_SLACK = 1 / 48;
+const REPORTED_DAMAGES = 3;
+
+/** Keeps a cluster's history in a bucket up to date (ADR 42). It has no timers. */
+export class ContinuousBackup {
+  private readonly options: ContinuousBackupOptions & MaintenanceOptions;
+  private readonly id: string;
+  private readonly writer: HistoryWriter;
+  private readonly maintenance: Maintenance;
+  /** Whether the last round found that the history is this cluster's. */
+  private isCurrent = false;
+  /** The histories that this one replaces, newest first. */
+  private ancestors: readonly Ancestor[] = [];
+  private unreadableAncestor: string | undefined;
+  private siblings: readonly string[] = [];
+  /** The histories that replace this one, although its cluster is running. */
+  private replacements: readonly string[] = [];
+  private surveyedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: ContinuousBackupOptions) {
+    const { clusterId, branch, keepMs, purgeDelayMs, utcMs } = options;
+    this.options = { graceMs: Math.min(LIMITS.backupGraceMs, purgeDelayMs / 4, keepMs / 4), ...options };
+    this.id = branch === undefined ? clusterId : `${clusterId}-${branch}`;
+    this.writer = new HistoryWriter(options, this.id, utcMs);
+    this.maintenance = new Maintenance(this.options, this.id);
+  }
+
+  /** Rejects if the bucket, the credentials or the key are wrong. It writes nothing. */
+  async check(): Promise<void> {
+    const objects = new HistoryObjects(this.options, this.id);
+    const origin = (await objects.list('log')).find(({ kind }) => kind === 'history');
+    if (origin !== undefined) await objects.get(origin.name);
+  }
+
+  /** Runs one round. Rejects if the bucket fails. Calls must not overlap. */
+  async upload(source: BackupSource): Promise<UploadResult> {
+    try {
+      const result = await this.writer.upload(source);
+      this.isCurrent = result.kind === 'uploaded';
+      return result;
+    } catch (error) {
+      this.isCurrent = false;
+      throw error;
+    }
+  }
+
+  /** Does the background work that is due. A call may overlap with `upload`, but not with another call. */
+  async maintain(): Promise<void> {
+    if (!this.isCurrent) return;
+    const { writer, maintenance } = this;
+    const { view } = writer;
+    const nowMs = this.options.utcMs();
+    const own = this.removals(nowMs, []);
+    const isStale = Math.abs(nowMs - this.surveyedMs) >= LIMITS.backupRecheckMs;
+    if (isStale || maintenance.hasRemovals(view, own)) await this.survey(view, nowMs);
+    const isContested = this.siblings.some((id) => !view.origin?.divergedFrom.includes(id));
+    // Ancestors come first, so that they have lost an event by the time that its purge is reported.
+    const successors = [view];
+    for (const ancestor of isContested ? [] : this.ancestors) {
+      const states = successors.map(({ state }) => state);
+      const replacedMs = view.state.isSeeded ? successors.at(-1)?.origin?.createdMs : undefined;
+      successors.push(ancestor.view);
+      ancestor.view = await ancestor.maintenance.run(ancestor.view, { replacedMs, ...this.removals(nowMs, states) });
+    }
+    const latest = await maintenance.run(view, isContested ? NO_REMOVALS : own);
+    if (latest !== view) writer.adopt(latest, view);
+  }
+
+  status(): BackupStatus {
+    const { state } = this.writer.view;
+    const listed = new Set(state.listed);
+    const others = [state, ...this.ancestors.map(({ view }) => view.state)].flatMap(({ streams }) => streams);
+    const names = new Set(
+      others.flatMap(({ name, incarnation }) => (listed.has(incarnation) ? [] : name.toLowerCase())),
+    );
+    const hasOthers = this.siblings.length > 0 || this.unreadableAncestor !== undefined;
+    const streams = state.streams
+      .filter(({ incarnation }) => listed.has(incarnation))
+      .map((stream) => this.statusOf(stream, hasOthers || names.has(stream.name.toLowerCase())));
+    return { history: this.id, uploadedMs: state.uploadedMs, streams, problems: this.problems() };
+  }
+
+  private statusOf(stream: StreamState, hasRelatives: boolean): StreamStatus {
+    const { view, completeMs } = this.writer;
+    const { name, incarnation, runs, forks, erasures, blanks, blanksThrough, lastStartBlank } = stream;
+    const tail = tailOfStream(stream);
+    const unpurged = erasures.find(({ index, purgedIn }) => index !== undefined && !isSweptBefore(view, purgedIn));
+    const missed = tail.index < blanksThrough ? [] : blanks.filter(([, last]) => last > lastStartBlank);
+    return {
+      name,
+      incarnation,
+      tail,
+      completeMs: completeMs.get(incarnation) ?? completeMsOf(view.state, incarnation),
+      firstCounter: new Ancestry(forks).firstFrom((runs[0]?.begin ?? tail).nextCounter),
+      lastCounter: new Ancestry(forks).lastThrough(tail.nextCounter - 1),
+      gaps: gapsOfStream(stream, missed),
+      purgedThrough: unpurged?.index === undefined ? tail.index : unpurged.index - 1,
+      hasRelatives: hasRelatives || runs.length > 1,
+    };
+  }
+
+  private problems(): string[] {
+    const { view } = this.writer;
+    const damages = [
+      ...damagesOf(new HistoryObjects(this.options, this.id), view),
+      ...[this.maintenance, ...this.ancestors.map(({ maintenance }) => maintenance)].flatMap((each) => each.damages),
+    ];
+    const problems = damages
+      .slice(0, REPORTED_DAMAGES)
+      .map((damage) => `${damage}. Put back a copy of the object, or start a new backup with another --backup-url`);
+    for (const id of this.siblings)
+      problems.push(
+        view.origin?.divergedFrom.includes(id)
+          ? `this cluster has diverged from the backup in ${this.urlOf(id)}, which it no longer expires or purges. ` +
+              'Give copies of a cluster another --backup-url, and delete that folder if no cluster needs it'
+          : `another cluster with the same id has a backup in ${this.urlOf(id)}, so nothing expires or is purged. ` +
+              "Give the copy another --backup-url, and delete the copy's folder",
+      );
+    for (const id of this.replacements)
+      problems.push(
+        "a restore with --replace has replaced this cluster, so the new one's erasures also apply to this backup. " +
+          `Stop this cluster or, if that was a mistake, stop the new one and delete ${this.urlOf(id)}`,
+      );
+    if (this.unreadableAncestor !== undefined)
+      problems.push(
+        `the replaced backup in ${this.urlOf(this.unreadableAncestor)} has another backup key, so it cannot expire ` +
+          'or be purged. Delete that folder when you no longer need it',
+      );
+    return problems;
+  }
+
+  private urlOf(id: string): string {
+    return new HistoryObjects(this.options, id).urlOf('');
+  }
+
+  private removals(nowMs: number, successors: readonly HistoryState[]): Removals {
+    const { keepMs, purgeDelayMs } = this.options;
+    return {
+      cutoffMs: nowMs - keepMs,
+      due: (stream, state) => {
+        const all = [
+          ...erasuresWithin(stream, state),
+          ...successors.flatMap((each) => inheritedErasures(stream, each)),
+        ];
+        const due = all.filter(({ uploadedMs }) => nowMs - uploadedMs >= purgeDelayMs);
+        const waitMs = successors.length > 0 ? 0 : purgeDelayMs * (1 + PURGE_SLACK);
+        return due.some(({ uploadedMs }) => nowMs - uploadedMs >= waitMs) ? due : [];
+      },
+    };
+  }
+
+  /** Finds the related histories. */
+  private async survey({ origin }: HistoryView, nowMs: number): Promise<void> {
+    const { options } = this;
+    const all = await historyIdsIn(options.store);
+    this.siblings = siblingsOf(this.id, all);
+    const known = new Map(this.ancestors.map((each) => [each.id, each]));
+    const found = new Map<string, Ancestor>();
+    let id = origin?.replaces;
+    try {
+      while (id !== undefined && !found.has(id)) {
+        const view = await loadView(new HistoryObjects(options, id), known.get(id)?.view);
+        found.set(id, { id, view, maintenance: known.get(id)?.maintenance ?? new Maintenance(options, id) });
+        id = view.origin?.replaces;
+      }
+      this.unreadableAncestor = undefined;
+    } catch (error) {
+      if (!isKeyMismatch(error)) throw error;
+      this.unreadableAncestor = id;
+    }
+    this.ancestors = [...found.values()];
+    const others = all.filter((each) => each !== this.id && !found.has(each));
+    this.replacements = await replacementsOf(options.store, this.id, others);
+    this.surveyedMs = nowMs;
+  }
+}

@@ -1,0 +1,108 @@
+import { randomBytes } from 'node:crypto';
+import { runSliced, TimeSlicer } from '../../async/index.js';
+import { LIMITS, type Work } from '../../base/index.js';
+import type { ObjectStore } from '../../objects/index.js';
+import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../wire/index.js';
+import { corruptionError, openingChunk } from '../model/chunks.js';
+import type { Chunk, Extent } from './history-state.js';
+import { decodeObject, encodeObject, type ObjectContent } from './object-format.js';
+import { isKind, type ObjectKind, type ObjectName, parseName, stemOf } from './object-names.js';
+
+export interface Bucket {
+  readonly store: ObjectStore;
+  /** Default: `LIMITS.backupObjectBytes`. */
+  readonly objectBytes?: number;
+  /** Returns 16 hexadecimal digits that make a name unique. Default: random ones. */
+  readonly uniqueId?: () => string;
+}
+
+/** Reads and writes the objects of one history. It has a cache, so create one for each task. */
+export class HistoryObjects {
+  readonly id: string;
+  readonly objectBytes: number;
+  private readonly bucket: Bucket;
+  private readonly slices = new TimeSlicer();
+  /** The bodies of objects that several streams share, least recently used first. */
+  private readonly cache = new Map<string, Buffer>();
+  private cachedBytes = 0;
+
+  constructor(bucket: Bucket, id: string) {
+    this.bucket = bucket;
+    this.id = id;
+    this.objectBytes = bucket.objectBytes ?? LIMITS.backupObjectBytes;
+  }
+
+  urlOf(name: string): string {
+    return `${this.bucket.store.url.replace(/\/$/, '')}/${this.id}/${name}`;
+  }
+
+  missingError(name: string): Error {
+    return corruptionError(this.urlOf(name), 'it is missing');
+  }
+
+  newName(kind: ObjectKind, number: number, stamp: number, incarnation = ''): ObjectName {
+    const unique = this.bucket.uniqueId?.() ?? randomBytes(8).toString('hex');
+    const name = `${stemOf(kind, number)}-${Math.floor(stamp)}-${unique}${incarnation && `-${incarnation}`}`;
+    return { name, kind, number, stamp, incarnation };
+  }
+
+  async list(folder: 'log' | 'data'): Promise<ObjectName[]> {
+    const listed = await this.bucket.store.list(`${this.id}/${folder}/`);
+    return listed.flatMap(({ key }) => parseName(key.slice(this.id.length + 1)) ?? []);
+  }
+
+  /** Large uploads are not compressed, because they occur when the node is busy. */
+  async put({ name, kind }: ObjectName, header: object, body: readonly Uint8Array[] = []): Promise<void> {
+    const key = `${this.id}/${name}`;
+    await this.bucket.store.put(key, await encodeObject(key, header, body, kind !== 'upload'));
+  }
+
+  delete(name: string): Promise<void> {
+    return this.bucket.store.delete(`${this.id}/${name}`);
+  }
+
+  /** Rejects with DATA_LOSS if the object is missing or corrupt. */
+  async get<Header>(name: string): Promise<ObjectContent<Header>> {
+    const key = `${this.id}/${name}`;
+    const bytes = await this.bucket.store.get(key);
+    if (bytes === undefined) throw this.missingError(name);
+    const content = await decodeObject(key, this.urlOf(name), bytes);
+    this.remember(name, content.body);
+    return content as ObjectContent<Header>;
+  }
+
+  async read({ object, offset, bytes }: Extent): Promise<Buffer> {
+    const body = this.cache.get(object) ?? (await this.get(object)).body;
+    this.remember(object, body);
+    return body.subarray(offset, offset + bytes);
+  }
+
+  async records(chunk: Chunk): Promise<LogRecord[]> {
+    return await this.sliced(openingChunk(this.urlOf(chunk.object), await this.read(chunk), chunk));
+  }
+
+  async checkpoint(extent: Extent): Promise<Checkpoint> {
+    return decodeCheckpoint(Buffer.from(await this.read(extent)));
+  }
+
+  /** Runs long work without blocking the node's event loop. */
+  sliced<Result>(work: Work<Result>): Result | Promise<Result> {
+    return runSliced(this.slices, work);
+  }
+
+  private remember(name: string, body: Buffer): void {
+    if (!isKind(name, 'delta') && !isKind(name, 'shared')) return;
+    this.forget(name);
+    this.cachedBytes += body.buffer.byteLength;
+    for (const oldest of this.cache.keys()) {
+      if (this.cachedBytes <= LIMITS.backupCacheBytes) break;
+      this.forget(oldest);
+    }
+    this.cache.set(name, body);
+  }
+
+  private forget(name: string): void {
+    this.cachedBytes -= this.cache.get(name)?.buffer.byteLength ?? 0;
+    this.cache.delete(name);
+  }
+}

@@ -1,0 +1,172 @@
+import type { LogIndex } from '../../base/index.js';
+import {
+  Ancestry,
+  type CounterRange,
+  type LinkExtent,
+  type LogBegin,
+  mergeRanges,
+  type RecurringErasure,
+} from '../../machine/stream/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { type BackupGap, gapOf } from '../model/chunk-builder.js';
+import type { Span } from '../model/chunks.js';
+
+/* These types are stored as JSON. Times are UTC milliseconds on the writer's clock. */
+
+/** A part of an object's body. */
+export interface Extent {
+  readonly object: string;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+export interface Chunk extends Extent, Span {}
+
+/** A checkpoint and the records that follow it without a gap. */
+export interface Run {
+  readonly begin: LogTail;
+  readonly checkpoint: Extent;
+  readonly chunks: readonly Chunk[];
+  /** Whether an erasure record was lost in a later gap. */
+  readonly lacksErasures: boolean;
+}
+
+export interface StoredErasure {
+  readonly id: string;
+  /** The index of its record. Absent if it was made only in the bucket. */
+  readonly index?: LogIndex;
+  readonly ranges: readonly CounterRange[];
+  readonly recurring?: RecurringErasure;
+  readonly uploadedMs: number;
+  /** The first generation whose manifest no longer refers to the events. */
+  readonly purgedIn?: number;
+}
+
+export interface StreamState {
+  readonly name: string;
+  readonly incarnation: string;
+  /** Oldest first, and never empty. */
+  readonly runs: readonly Run[];
+  /** The lowest cluster version that can apply the records. */
+  readonly version: number;
+  /** Where a purge finds the tags that were added to events. */
+  readonly links?: readonly LinkExtent[];
+  readonly forks: Ancestry['forks'];
+  readonly uploadedMs: number;
+  readonly deletedMs?: number;
+  /** When retention moved the start of the log, oldest first. */
+  readonly begins: readonly (LogBegin & { readonly uploadedMs: number })[];
+  /** The erasures whose events may still be in some object. */
+  readonly erasures: readonly StoredErasure[];
+  /** The purged events that an ancestor also has, or that a successor erased. No others need to be remembered. */
+  readonly purged: readonly CounterRange[];
+  /** The indexes of the `recurring` records whose events were purged for a successor's erasure. */
+  readonly purgedSchedules?: readonly CounterRange[];
+  /** The index up to which records have lost their derived data. */
+  readonly purgedThrough: number;
+  /** Blanks that no erasure explains. The list is final once the log reaches `blanksThrough`. */
+  readonly blanks: readonly CounterRange[];
+  readonly blanksThrough: number;
+  /** The commit index when the backup began, and the last event that was a blank by then. */
+  readonly startIndex: number;
+  readonly lastStartBlank: number;
+}
+
+/** A version of the list of streams and the accounts. */
+export interface StoredCatalogue extends Extent {
+  readonly takenMs: number;
+  readonly digest: string;
+}
+
+export interface HistoryState {
+  /** The highest sequence number of any applied delta. */
+  readonly sequence: number;
+  readonly streams: readonly StreamState[];
+  /** Oldest first. */
+  readonly catalogues: readonly StoredCatalogue[];
+  /** The newest catalogue's index in group 0, and the incarnations of its streams. */
+  readonly catalogueIndex: number;
+  readonly listed: readonly string[];
+  readonly uploadedMs?: number;
+  /** When the last round began. It copied all committed records, except of the streams in `behind`. */
+  readonly roundMs?: number;
+  /** By incarnation, when each of those streams was last complete, or null if it never was. */
+  readonly behind: Readonly<Record<string, number | null>>;
+  /** Whether any round has copied all streams. */
+  readonly isSeeded: boolean;
+  /** Expiry has removed data that a restore to an earlier time needs. */
+  readonly earliestMs?: number;
+  /** The missing or corrupt deltas whose records no writer has uploaded again. */
+  readonly lost: readonly string[];
+}
+
+export const EMPTY_STATE: HistoryState = {
+  sequence: 0,
+  streams: [],
+  catalogues: [],
+  catalogueIndex: -1,
+  listed: [],
+  behind: {},
+  isSeeded: false,
+  lost: [],
+};
+
+export interface Manifest {
+  readonly state: HistoryState;
+  /** The deltas that the state includes, as far as they still existed. */
+  readonly absorbed: readonly string[];
+  /** True if it only repeats the previous manifest, which allows deleting the objects that that one replaced. */
+  readonly isRepeat: boolean;
+}
+
+export interface Origin {
+  /** The history that this one succeeds. */
+  readonly replaces?: string;
+  /** The histories with the same cluster id that existed before this one. */
+  readonly divergedFrom: readonly string[];
+}
+
+export function tailOfRun({ begin, chunks }: Run): LogTail {
+  return chunks.at(-1)?.tail ?? begin;
+}
+
+export function tailOfStream({ runs }: StreamState): LogTail {
+  const last = runs.at(-1);
+  return last === undefined ? EMPTY_LOG_TAIL : tailOfRun(last);
+}
+
+export function byIncarnation({ streams }: HistoryState): Map<string, StreamState> {
+  return new Map(streams.map((stream) => [stream.incarnation, stream]));
+}
+
+export function extentsOfStream({ runs }: StreamState): Extent[] {
+  return runs.flatMap(({ checkpoint, chunks }) => [checkpoint, ...chunks]);
+}
+
+export function extentsOf({ streams, catalogues }: HistoryState): Extent[] {
+  return [...catalogues, ...streams.flatMap(extentsOfStream)];
+}
+
+/** The time before which all of a stream's committed records are in the backup. */
+export function completeMsOf({ behind, roundMs }: HistoryState, incarnation: string): number | undefined {
+  return incarnation in behind ? (behind[incarnation] ?? undefined) : roundMs;
+}
+
+/** Returns the rest of a chunk after its first records. */
+export function chunkAfter(chunk: Chunk, skipped: readonly LogRecord[]): Chunk {
+  const last = skipped.at(-1);
+  if (last === undefined) return chunk;
+  const bytes = skipped.reduce((sum, record) => sum + record.bytes.byteLength, 0);
+  return { ...chunk, offset: chunk.offset + bytes, bytes: chunk.bytes - bytes, before: tailAfter(last) };
+}
+
+/** The events between a stream's runs, together with the given blanks. */
+export function gapsOfStream({ runs, forks }: StreamState, blanks: readonly CounterRange[]): BackupGap[] {
+  const ancestry = new Ancestry(forks);
+  const between = runs.flatMap((run, at): CounterRange[] => {
+    const first = ancestry.firstFrom(tailOfRun(run).nextCounter);
+    const last = ancestry.lastThrough((runs[at + 1]?.begin.nextCounter ?? 1) - 1);
+    return first <= last ? [[first, last]] : [];
+  });
+  return mergeRanges([...between, ...blanks]).map(gapOf);
+}

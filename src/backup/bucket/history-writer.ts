@@ -1,0 +1,267 @@
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import {
+  type CatalogueCopy,
+  type CopiedStream,
+  decodeCheckpoint,
+  isSamePosition,
+  type LogTail,
+  sha256Hex,
+} from '../../wire/index.js';
+import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
+import type { BackupSource, TimedCatalogue } from './backup-source.js';
+import { DeltaWriter, type NewPiece } from './delta-writer.js';
+import type { RoundReport } from './deltas.js';
+import { type Bucket, HistoryObjects } from './history-objects.js';
+import { byIncarnation, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
+import { EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
+import { historyIdsIn, siblingsOf } from './lineage.js';
+
+export type UploadResult =
+  | {
+      readonly kind: 'uploaded';
+      /** Whether a backlog remains, so that the next round should start at once. */
+      readonly hasMore: boolean;
+      readonly failures: readonly { readonly stream: string; readonly error: FlotillaError }[];
+    }
+  /** The history has records that this cluster lacks. `stream` is empty if they concern the catalogue. */
+  | { readonly kind: 'diverged'; readonly stream: string };
+
+/** How far a round got with one stream. */
+type Outcome =
+  | { readonly kind: 'complete' | 'unconfirmed' | 'partial'; readonly tail: LogTail | undefined }
+  /** Retention has passed `tail`. The next round records a gap, unless another writer has filled it by then. */
+  | { readonly kind: 'overtaken'; readonly tail: LogTail | undefined }
+  | { readonly kind: 'diverged' }
+  | { readonly kind: 'failed'; readonly error: FlotillaError };
+
+interface Round {
+  readonly source: BackupSource;
+  readonly deltas: DeltaWriter;
+  readonly catalogueIndex: number;
+  readonly objectBytes: number;
+}
+
+/** Uploads new records in rounds. Each round continues from what the bucket holds, so a failed one needs no repair. */
+export class HistoryWriter {
+  view: HistoryView = EMPTY_VIEW;
+  /** By incarnation, when each stream was last found complete. Unlike the bucket's times, these advance while idle. */
+  completeMs: ReadonlyMap<string, number | undefined> = new Map();
+  private readonly bucket: Bucket;
+  private readonly id: string;
+  private readonly utcMs: () => number;
+  private outcomes: ReadonlyMap<string, Outcome> = new Map();
+  /** When a listing last showed that there was nothing to upload. */
+  private quietMs = Number.NEGATIVE_INFINITY;
+  /** When the bucket was first seen to have a newer catalogue than this cluster. */
+  private outdated: { readonly index: number; readonly sinceMs: number } | undefined;
+
+  constructor(bucket: Bucket, id: string, utcMs: () => number) {
+    this.bucket = bucket;
+    this.id = id;
+    this.utcMs = utcMs;
+  }
+
+  async upload(source: BackupSource): Promise<UploadResult> {
+    const current = source.catalogues.at(-1);
+    if (current === undefined) throw new FlotillaError('INTERNAL', 'a backup needs the list of streams');
+    const startedMs = this.utcMs();
+    const { streams } = current.copy;
+    if (!this.isIdle(source, current.copy)) {
+      this.quietMs = Number.NEGATIVE_INFINITY;
+      const diverged = await this.runRound(source, current, startedMs);
+      if (diverged !== undefined) return { kind: 'diverged', stream: diverged };
+    }
+    const { outcomes, completeMs } = this;
+    this.completeMs = new Map(
+      [...outcomes].map(([each, { kind }]) => [each, kind === 'complete' ? startedMs : completeMs.get(each)]),
+    );
+    const failures = streams.flatMap(({ name, incarnation }) => {
+      const outcome = outcomes.get(incarnation);
+      return outcome?.kind === 'failed' ? [{ stream: name, error: outcome.error }] : [];
+    });
+    const hasMore = [...outcomes.values()].some(({ kind }) => kind === 'partial' || kind === 'overtaken');
+    return { kind: 'uploaded', hasMore, failures };
+  }
+
+  /** Takes over the view that maintenance made of `base`. If a round has intervened, the next one reads it instead. */
+  adopt(view: HistoryView, base: HistoryView): void {
+    if (this.view === base) this.view = view;
+    else this.quietMs = Number.NEGATIVE_INFINITY;
+  }
+
+  private isIdle(source: BackupSource, copy: CatalogueCopy): boolean {
+    if (Math.abs(this.utcMs() - this.quietMs) >= LIMITS.backupRecheckMs) return false;
+    const { state } = this.view;
+    const stored = byIncarnation(state);
+    return (
+      state.lost.length === 0 &&
+      copy.streams.every((stream) => this.isUnchanged(source, stream, stored.get(stream.incarnation))) &&
+      source.catalogues.every((each) => digestOf(each.copy) === state.catalogues.at(-1)?.digest)
+    );
+  }
+
+  /** The source's hint counts only if the bucket ends with a record that was compared with the stream. */
+  private isUnchanged(source: BackupSource, stream: CopiedStream, stored: StreamState | undefined): boolean {
+    const last = this.outcomes.get(stream.incarnation);
+    if (stored === undefined || last?.kind !== 'complete') return false;
+    const tail = tailOfStream(stored);
+    return isSamePosition(tail, last.tail) && source.isUnchanged?.(stream, tail.index) === true;
+  }
+
+  /** Returns the name of a stream that has diverged, if any. */
+  private async runRound(
+    source: BackupSource,
+    current: TimedCatalogue,
+    startedMs: number,
+  ): Promise<string | undefined> {
+    const objects = new HistoryObjects(this.bucket, this.id);
+    const view = await this.open(objects);
+    this.view = view;
+    const { state } = view;
+    if (this.hasOtherCatalogue(current)) return '';
+    const deltas = new DeltaWriter(objects, view, this.utcMs);
+    const { index, listed } = addCatalogues(deltas, source.catalogues);
+    const catalogueIndex = Math.min(index, current.copy.index);
+    const round = { source, deltas, catalogueIndex, objectBytes: objects.objectBytes };
+    const stored = byIncarnation(state);
+    const outcomes = new Map<string, Outcome>();
+    // A deposed writer may still list streams that were deleted.
+    const waiting = current.copy.streams.filter(({ incarnation }) => listed.has(incarnation)).values();
+    let diverged: string | undefined;
+    const work = async (): Promise<void> => {
+      for (const stream of waiting) {
+        if (diverged !== undefined || deltas.failure !== undefined) return;
+        const outcome = await this.copy(round, stream, stored.get(stream.incarnation));
+        outcomes.set(stream.incarnation, outcome);
+        if (outcome.kind === 'diverged') diverged = stream.name;
+      }
+    };
+    await Promise.all(Array.from({ length: LIMITS.backupStreamsAtOnce }, work));
+    if (deltas.failure !== undefined) throw deltas.failure.error;
+    if (diverged !== undefined) return diverged;
+
+    const report = reportOf(state, [...listed], outcomes, startedMs);
+    const { behind, repaired } = report;
+    const isSame = behind.length === Object.keys(state.behind).length && behind.every((each) => each in state.behind);
+    if (deltas.isUsed || repaired.length > 0 || !isSame) {
+      await deltas.finish({ round: report });
+      this.view = deltas.view;
+    } else this.quietMs = startedMs;
+    this.outcomes = outcomes;
+    return undefined;
+  }
+
+  private async open(objects: HistoryObjects): Promise<HistoryView> {
+    const view = await loadView(objects, this.view);
+    if (view.origin !== undefined) return view;
+    const origin = this.view.origin ?? {
+      createdMs: this.utcMs(),
+      divergedFrom: siblingsOf(this.id, await historyIdsIn(this.bucket.store)),
+    };
+    await objects.put(objects.newName('history', 0, origin.createdMs), origin);
+    return { ...view, origin };
+  }
+
+  /** A newer catalogue may be the next leader's. It is not if a copy that was confirmed later is still older. */
+  private hasOtherCatalogue({ copy, takenMs }: TimedCatalogue): boolean {
+    const { catalogueIndex: index, catalogues } = this.view.state;
+    if (copy.index > index || digestOf(copy) === catalogues.at(-1)?.digest) return false;
+    if (this.outdated?.index !== index) this.outdated = { index, sinceMs: this.utcMs() };
+    return copy.confirmed && takenMs > this.outdated.sinceMs;
+  }
+
+  private async copy(round: Round, stream: CopiedStream, stored: StreamState | undefined): Promise<Outcome> {
+    const tail = stored && tailOfStream(stored);
+    const last = this.outcomes.get(stream.incarnation);
+    const restarts = tail === undefined || (last?.kind === 'overtaken' && isSamePosition(tail, last.tail));
+    try {
+      if (this.isUnchanged(round.source, stream, stored)) return { kind: 'complete', tail };
+      return await copyRecords(round, stream, restarts ? undefined : stored);
+    } catch (cause) {
+      const error = toFlotillaError(cause);
+      if (!restarts && error.code === 'POSITION_REMOVED') return { kind: 'overtaken', tail };
+      return !restarts && error.code === 'POSITION_MISMATCH' ? { kind: 'diverged' } : { kind: 'failed', error };
+    }
+  }
+}
+
+/** A node without a majority, such as the last one to stop, cannot tell if a stream is behind, and changes nothing. */
+function reportOf(
+  state: HistoryState,
+  listed: readonly string[],
+  outcomes: ReadonlyMap<string, Outcome>,
+  startedMs: number,
+): RoundReport {
+  const earlier = new Set(state.listed);
+  const incomplete = listed.filter((each) => outcomes.get(each)?.kind !== 'complete');
+  const isUnknown = (each: string): boolean => (outcomes.get(each)?.kind ?? 'unconfirmed') === 'unconfirmed';
+  const behind = incomplete.filter((each) => !isUnknown(each) || !earlier.has(each) || each in state.behind);
+  return {
+    startedMs: behind.length === incomplete.length ? startedMs : (state.roundMs ?? startedMs),
+    behind,
+    repaired: incomplete.length === 0 ? state.lost : [],
+  };
+}
+
+function digestOf({ streams, accounts }: CatalogueCopy): string {
+  return sha256Hex(Buffer.from(JSON.stringify([streams, accounts])));
+}
+
+/** Adds the versions that the bucket lacks, and describes the one that is then the newest. */
+function addCatalogues(
+  deltas: DeltaWriter,
+  catalogues: readonly TimedCatalogue[],
+): { readonly index: number; readonly listed: ReadonlySet<string> } {
+  const { state } = deltas.view;
+  let newest = { index: state.catalogueIndex, listed: state.listed, digest: state.catalogues.at(-1)?.digest ?? '' };
+  for (const { copy, takenMs } of catalogues) {
+    const digest = digestOf(copy);
+    if (copy.index <= newest.index || digest === newest.digest) continue;
+    newest = { index: copy.index, listed: copy.streams.map(({ incarnation }) => incarnation), digest };
+    deltas.addCatalogue({ takenMs, ...newest }, Buffer.from(JSON.stringify(copy)));
+  }
+  return { index: newest.index, listed: new Set(newest.listed) };
+}
+
+/** Copies the records after `stored`, or the whole log if that is undefined. */
+async function copyRecords(round: Round, stream: CopiedStream, stored: StreamState | undefined): Promise<Outcome> {
+  const { source, deltas, catalogueIndex, objectBytes } = round;
+  const { name, incarnation } = stream;
+  let tail = stored && tailOfStream(stored);
+  let builder = stored && new ChunkBuilder(tailOfStream(stored), stored.forks, objectBytes);
+  let start: NewPiece['start'];
+  let end = { throughIndex: Number.POSITIVE_INFINITY, confirmed: false };
+  let fullChunks = 0;
+  const flush = async (): Promise<void> => {
+    if (builder === undefined || (builder.isEmpty && start === undefined)) return;
+    const piece = { name, incarnation, catalogueIndex, start, ...builder.take() };
+    start = undefined;
+    tail = piece.notes.tail;
+    await deltas.addPiece(piece);
+  };
+  try {
+    for await (const part of source.readLog(stream, tail)) {
+      if (part.kind === 'start') {
+        end = part.start;
+        const { checkpoint, throughIndex: commitIndex } = part.start;
+        if (builder !== undefined || checkpoint === undefined) continue;
+        const decoded = decodeCheckpoint(checkpoint);
+        start = { checkpoint, commitIndex, ...checkpointNotesOf(decoded) };
+        builder = new ChunkBuilder(decoded.before, start.forks, objectBytes);
+        continue;
+      }
+      if (builder === undefined) throw new FlotillaError('INTERNAL', 'received records before their checkpoint');
+      for (const record of part.records) {
+        if (!builder.fits(record)) {
+          await flush();
+          if (++fullChunks >= LIMITS.backupRoundObjects) return { kind: 'partial', tail };
+        }
+        builder.add(record);
+      }
+    }
+  } finally {
+    // The records that arrived before an error may be gone by the next round.
+    await flush();
+  }
+  return { kind: end.confirmed && (tail?.index ?? -1) >= end.throughIndex ? 'complete' : 'unconfirmed', tail };
+}

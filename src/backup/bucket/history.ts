@@ -1,0 +1,251 @@
+import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
+import { Ancestry, type RecurringErasure } from '../../machine/stream/index.js';
+import { isDataLoss } from '../../storage/disk/index.js';
+import {
+  batchesOf,
+  type CatalogueCopy,
+  type Checkpoint,
+  type CopiedStream,
+  type LogRecord,
+  type LogTail,
+} from '../../wire/index.js';
+import type { BackupGap } from '../model/chunk-builder.js';
+import { bytesOf } from '../model/chunks.js';
+import type { HistoryObjects } from './history-objects.js';
+import { HistoryReader } from './history-reader.js';
+import {
+  completeMsOf,
+  gapsOfStream,
+  type HistoryState,
+  type Run,
+  type StoredErasure,
+  type StreamState,
+  tailOfRun,
+} from './history-state.js';
+import { damagesOf, type HistoryView } from './history-view.js';
+import { counterSetOf, erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.js';
+import { clusterOfHistory } from './object-names.js';
+
+export interface HistorySummary {
+  readonly id: string;
+  readonly clusterId: string;
+  readonly createdMs: number;
+  readonly uploadedMs: number | undefined;
+  /** A restore to an earlier time would lack expired data. */
+  readonly earliestMs: number | undefined;
+  readonly replaces: string | undefined;
+  readonly replacedBy: readonly string[];
+  /** Whether it has diverged from another history with the same cluster id. */
+  readonly isBranch: boolean;
+  /** Whether the first upload of all streams has finished. */
+  readonly isSeeded: boolean;
+  /** The size of the records before compression. */
+  readonly bytes: number;
+  readonly streams: number;
+}
+
+export interface BackedUpStream {
+  readonly name: string;
+  readonly incarnation: string;
+  readonly uploadedMs: number;
+  /** All records that were committed by this time are in the backup. It does not advance while the cluster is idle. */
+  readonly completeMs: number | undefined;
+  /** Whether the last round did not reach the stream's end. */
+  readonly isStale: boolean;
+  readonly deletedMs: number | undefined;
+  readonly ancestry: Ancestry;
+  /** Oldest first. Each gap in the log starts a new one. */
+  readonly runs: readonly BackedUpRun[];
+  readonly gaps: readonly BackupGap[];
+  /** The erasures of this history and its successors that a restore must still apply. Several can share an id. */
+  readonly erasures: readonly BackedUpErasure[];
+  /** An erasure ran in a restored stream that lacked the events after this counter. Otherwise it is infinite. */
+  readonly lastSearched: number;
+}
+
+interface BackedUpErasure {
+  readonly id: string;
+  readonly history: string;
+  readonly uploadedMs: number;
+  readonly counters: CounterSet;
+  readonly recurring?: RecurringErasure;
+  /** The index of its record, if that is in this log. */
+  readonly index?: LogIndex;
+  /** Whether a restore carried it over from the stream in which it was made. */
+  readonly isRepeated: boolean;
+}
+
+export interface BackedUpRun {
+  readonly begin: LogTail;
+  readonly tail: LogTail;
+  readonly bytes: number;
+  readonly files: number;
+  /** The lowest cluster version that supports the data. */
+  readonly version: number;
+  /** Whether an erasure record was lost in a later gap, so that the run may hold erased events. */
+  readonly lacksErasures: boolean;
+  checkpoint(): Promise<Checkpoint>;
+  /** Throws DATA_LOSS when it reaches a corrupt object. The records before it are intact. */
+  records(): AsyncIterable<LogRecord[]>;
+}
+
+interface HistoryContents {
+  readonly catalogue: CatalogueCopy;
+  /** When the accounts were copied. */
+  readonly takenMs: number;
+  readonly streams: readonly { readonly listed: CopiedStream; readonly backup: BackedUpStream }[];
+  /** Streams that existed, but were never uploaded. */
+  readonly missing: readonly CopiedStream[];
+}
+
+export interface LoadedHistory {
+  readonly objects: HistoryObjects;
+  readonly view: HistoryView;
+  /** Set if the history has another backup key. Its view is then empty. */
+  readonly keyError?: FlotillaError;
+}
+
+/** The backup of one cluster in a bucket, as it was when it was listed. */
+export class History {
+  readonly summary: HistorySummary;
+  /** The corruption that is known without reading any data. The streams end before it. */
+  readonly damages: readonly string[];
+  /** Includes deleted streams. */
+  readonly streams: readonly BackedUpStream[];
+  /** The history that a restore from this one replaces. It is a successor if the restore goes back beyond that. */
+  readonly latestId: string;
+  private readonly state: HistoryState;
+  private readonly reader: HistoryReader;
+
+  /** `successors` includes indirect ones. */
+  constructor({ objects, view, keyError }: LoadedHistory, successors: readonly LoadedHistory[], latestId = objects.id) {
+    const { id } = objects;
+    const { state, origin } = view;
+    this.state = state;
+    this.latestId = latestId;
+    this.reader = new HistoryReader(objects, view);
+    this.damages = [
+      ...(origin ? [] : [keyError?.message ?? `${objects.urlOf('log/history-*')} is missing or corrupt`]),
+      // A successor's lost objects may have held erasures.
+      ...[{ objects, view }, ...successors].flatMap((each) => damagesOf(each.objects, each.view)),
+    ];
+    this.streams = state.streams.map((stream) => this.streamOf(id, stream, successors));
+    this.summary = {
+      id,
+      clusterId: clusterOfHistory(id),
+      createdMs: origin?.createdMs ?? 0,
+      uploadedMs: state.uploadedMs,
+      earliestMs: state.earliestMs,
+      replaces: origin?.replaces,
+      replacedBy: successors.filter((each) => each.view.origin?.replaces === id).map((each) => each.objects.id),
+      isBranch: id !== clusterOfHistory(id),
+      isSeeded: state.isSeeded,
+      bytes: bytesOf(this.streams.flatMap(({ runs }) => runs)),
+      streams: state.listed.length,
+    };
+  }
+
+  /** Returns the streams and accounts at a time, or the oldest ones if the backup began later. */
+  async contentsAt(throughMs = Number.POSITIVE_INFINITY): Promise<HistoryContents> {
+    const { catalogues } = this.state;
+    const at = catalogues.findLastIndex(({ takenMs }, position) => position === 0 || takenMs <= throughMs);
+    const [stored, next] = [catalogues[at], catalogues[at + 1]];
+    if (stored === undefined) {
+      const why = this.damages[0] ?? 'nothing was uploaded yet, or it has expired';
+      const code = this.damages.length > 0 ? 'DATA_LOSS' : 'INVALID_ARGUMENT';
+      throw new FlotillaError(code, `history ${this.summary.id} has no list of streams: ${why}`);
+    }
+    const catalogue = await this.reader.catalogue(stored);
+    const backups = new Map(this.streams.map((stream) => [stream.incarnation, stream]));
+    const byName = new Map(catalogue.streams.map((listed) => [listed.name.toLowerCase(), listed]));
+    // A stream is listed only by the round after its creation, but its events show that it existed.
+    for (const listed of next === undefined ? [] : (await this.reader.catalogue(next)).streams) {
+      const name = listed.name.toLowerCase();
+      if (byName.get(name)?.incarnation === listed.incarnation) continue;
+      if (await hasOwnEventBy(backups.get(listed.incarnation), throughMs)) byName.set(name, listed);
+    }
+    const all = [...byName.values()];
+    const streams = all.flatMap((listed) => {
+      const backup = backups.get(listed.incarnation);
+      return backup === undefined ? [] : [{ listed, backup }];
+    });
+    const missing = all.filter(({ incarnation }) => !backups.has(incarnation));
+    return { catalogue, takenMs: stored.takenMs, streams, missing };
+  }
+
+  /** Reads all data, and describes each corrupt or missing object. */
+  async verify(onProgress?: (progress: { readonly bytes: number; readonly of: number }) => void): Promise<string[]> {
+    const { reader, state } = this;
+    const damages = new Set(this.damages);
+    const note = (error: unknown): void => {
+      if (!isDataLoss(error)) throw error;
+      damages.add(messageOf(error));
+    };
+    let bytes = 0;
+    const read = async (parts: AsyncIterable<LogRecord[]>): Promise<void> => {
+      for await (const records of parts) for (const record of records) bytes += record.bytes.byteLength;
+      onProgress?.({ bytes, of: this.summary.bytes });
+    };
+    for (const catalogue of state.catalogues) await reader.catalogue(catalogue).catch(note);
+    for (const { incarnation, runs } of state.streams)
+      for (const { begin, chunks } of runs) {
+        await reader.checkpoint(incarnation, begin).catch(note);
+        for (const chunk of chunks) await read(reader.records(incarnation, chunk)).catch(note);
+      }
+    return [...damages];
+  }
+
+  private streamOf(id: string, stream: StreamState, successors: readonly LoadedHistory[]): BackedUpStream {
+    const { name, incarnation, uploadedMs, deletedMs } = stream;
+    const erasuresOf = (history: string, erasures: readonly StoredErasure[]): BackedUpErasure[] =>
+      erasures.map((stored) => {
+        const { ranges, ...erasure } = stored;
+        return { history, counters: counterSetOf(ranges), isRepeated: isRepeated(stored, stream), ...erasure };
+      });
+    return {
+      name,
+      incarnation,
+      uploadedMs,
+      completeMs: deletedMs === undefined ? completeMsOf(this.state, incarnation) : undefined,
+      isStale: incarnation in this.state.behind,
+      deletedMs,
+      ancestry: new Ancestry(stream.forks),
+      runs: stream.runs.map((run) => this.runOf(stream, run)),
+      gaps: gapsOfStream(stream, stream.blanks),
+      erasures: [
+        ...erasuresOf(id, erasuresWithin(stream, this.state)),
+        ...successors.flatMap(({ objects, view }) => erasuresOf(objects.id, inheritedErasures(stream, view.state))),
+      ],
+      lastSearched: lastSearchedOf(
+        stream,
+        this.state,
+        successors.map(({ view }) => view.state),
+      ),
+    };
+  }
+
+  private runOf({ incarnation, version }: StreamState, run: Run): BackedUpRun {
+    const { begin, chunks, lacksErasures } = run;
+    const tail = tailOfRun(run);
+    return {
+      begin,
+      tail,
+      bytes: bytesOf(chunks),
+      files: chunks.length,
+      version,
+      lacksErasures,
+      checkpoint: () => this.reader.checkpoint(incarnation, begin),
+      records: () => this.reader.records(incarnation, { before: begin, tail }),
+    };
+  }
+}
+
+/** Ignores the events that a restored stream has from its ancestors, which are older than the stream. */
+async function hasOwnEventBy(stream: BackedUpStream | undefined, timeMs: number): Promise<boolean> {
+  const inherited = Math.max(0, ...(stream?.ancestry.ancestors ?? []).map(({ lastCounter }) => lastCounter));
+  for await (const records of stream?.runs[0]?.records() ?? []) {
+    const first = records.find(({ eventCount, firstCounter }) => eventCount > 0 && firstCounter > inherited);
+    if (first !== undefined) return batchesOf(first).some(({ header }) => header.timestampMs <= timeMs);
+  }
+  return false;
+}

@@ -1,0 +1,144 @@
+import { basename, join } from 'node:path';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { Ancestry, withLinkExtent } from '../../machine/stream/index.js';
+import { guardedFor, guardFormatOf, replaceFile } from '../../storage/disk/index.js';
+import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../wire/index.js';
+import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.js';
+import { planMerges } from '../model/chunks.js';
+import {
+  type BackupFolder,
+  type BackupManifest,
+  CHECKPOINT,
+  type RecordsFile,
+  recordsFileName,
+  tailOf,
+} from './backup-folder.js';
+
+interface BackupWriterOptions {
+  readonly folder: BackupFolder;
+  readonly subject: Pick<BackupManifest, 'stream' | 'clusterId' | 'incarnation'>;
+  /** The encoded snapshot before the first record. Needed only if the directory has no backup yet. */
+  readonly checkpoint: Uint8Array | undefined;
+  /** The backup that a new one continues after a gap. */
+  readonly previous?: BackupFolder | undefined;
+  /** Default: `LIMITS.backupFileBytes`. */
+  readonly fileBytes?: number;
+  /** Default: `Date.now`. */
+  readonly utcMs?: () => number;
+}
+
+type Draft = Omit<BackupManifest, 'takenAt'>;
+
+/**
+ * Appends records to a backup directory. The manifest is rewritten after each file, so an interruption leaves a valid,
+ * shorter backup that the next run continues.
+ */
+export class BackupWriter {
+  private readonly folder: BackupFolder;
+  private readonly fileBytes: number;
+  private readonly utcMs: () => number;
+  private readonly builder: ChunkBuilder;
+  private manifest: Draft;
+
+  private constructor(options: BackupWriterOptions, manifest: Draft) {
+    this.folder = options.folder;
+    this.fileBytes = options.fileBytes ?? LIMITS.backupFileBytes;
+    this.utcMs = options.utcMs ?? Date.now;
+    this.manifest = manifest;
+    this.builder = new ChunkBuilder(tailOf(manifest), manifest.forks ?? [], this.fileBytes);
+  }
+
+  static async begin(options: BackupWriterOptions): Promise<BackupWriter> {
+    const { folder, subject, checkpoint, previous } = options;
+    await folder.removeLeftovers();
+    if (folder.manifest !== undefined) return new BackupWriter(options, folder.manifest);
+    if (checkpoint === undefined)
+      throw new FlotillaError('INTERNAL', 'cannot start a new backup without an initial checkpoint');
+    await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
+    const decoded = decodeCheckpoint(checkpoint);
+    const { version, forks } = checkpointNotesOf(decoded);
+    return new BackupWriter(options, {
+      format: guardFormatOf(version),
+      ...subject,
+      confirmed: false,
+      begin: decoded.before,
+      checkpoint: { name: CHECKPOINT, bytes: checkpoint.byteLength, sha256: sha256Hex(checkpoint) },
+      files: [],
+      forks,
+      ...(previous && continuing(previous, decoded.before, new Ancestry(forks))),
+    });
+  }
+
+  /** Adds the next record. Returns a promise, which the caller must await, if a full file is being written. */
+  add(record: LogRecord): Promise<void> | undefined {
+    if (!this.builder.fits(record)) return this.commit(false).then(() => this.add(record));
+    this.builder.add(record);
+    return undefined;
+  }
+
+  /** Writes the remaining records and the manifest durably. */
+  async finish(confirmed: boolean): Promise<BackupManifest> {
+    const retired = this.manifest.retired?.filter(({ atMs }) => this.utcMs() - atMs < LIMITS.backupFileGraceMs);
+    this.manifest = { ...this.manifest, ...(retired && { retired }) };
+    await this.commit(confirmed);
+    const { files, erasureIndex = 0, purgedThrough = 0 } = this.manifest;
+    // A purge would delete the merged files at once. Older files are left as earlier releases wrote them.
+    const recent = erasureIndex > purgedThrough ? [] : files.slice(-2 * LIMITS.backupSmallFiles);
+    for (const group of planMerges(recent, this.fileBytes, LIMITS.backupSmallFiles)) {
+      if (group.length === 1) continue;
+      await this.merge(group);
+      await this.commit(confirmed);
+    }
+    await this.folder.removeLeftovers();
+    return this.folder.requireManifest();
+  }
+
+  private async commit(confirmed: boolean): Promise<void> {
+    if (!this.builder.isEmpty) await this.writeChunk();
+    await this.folder.writeManifest({ ...this.manifest, confirmed, takenAt: new Date(this.utcMs()).toISOString() });
+  }
+
+  private async writeChunk(): Promise<void> {
+    const { content, notes } = this.builder.take();
+    const { before, tail, version, forks, erasures } = notes;
+    const erasure = erasures?.at(-1);
+    this.manifest = {
+      ...guardedFor(this.manifest, version),
+      files: [...this.manifest.files, await this.writeFile(before, tail, content)],
+      missed: unexplainedBlanks(this.manifest.missed ?? [], notes),
+      ...(erasure && { erasureIndex: erasure.index }),
+      ...(forks && { forks }),
+      ...(notes.links && { links: withLinkExtent(this.manifest.links, notes.links) }),
+    };
+  }
+
+  private async merge(group: readonly RecordsFile[]): Promise<void> {
+    const { begin, files, retired = [] } = this.manifest;
+    const at = files.findIndex((file) => group.includes(file));
+    const before = files[at - 1]?.tail ?? begin;
+    const parts: Uint8Array[] = [];
+    let tail = before;
+    for (const file of group) {
+      for (const { bytes } of await this.folder.readRecords(file, tail)) parts.push(bytes);
+      ({ tail } = file);
+    }
+    this.manifest = {
+      ...this.manifest,
+      files: files.toSpliced(at, group.length, await this.writeFile(before, tail, Buffer.concat(parts))),
+      retired: [...retired, ...group.map(({ name }) => ({ name, atMs: this.utcMs() }))],
+    };
+  }
+
+  private async writeFile(before: LogTail, tail: LogTail, content: Uint8Array): Promise<RecordsFile> {
+    const name = recordsFileName(before.index + 1, tail.index);
+    await replaceFile(this.folder.disk, join(this.folder.path, name), content);
+    return { name, bytes: content.byteLength, sha256: sha256Hex(content), tail };
+  }
+}
+
+function continuing(previous: BackupFolder, begin: LogTail, ancestry: Ancestry): Pick<Draft, 'earlier' | 'missed'> {
+  const manifest = previous.requireManifest();
+  const { earlier = [], missed = [] } = manifest;
+  const [first, last] = [ancestry.firstFrom(tailOf(manifest).nextCounter), ancestry.lastThrough(begin.nextCounter - 1)];
+  return { earlier: [...earlier, basename(previous.path)], missed: first > last ? missed : [...missed, [first, last]] };
+}

@@ -1,0 +1,30 @@
+/** The directories that `flotilla backup` writes. */
+
+export {
+  type BackupFile,
+  BackupFolder,
+  type BackupManifest,
+  backupPathOf,
+  CHECKPOINT,
+  gapsOf,
+  lockBackupFolder,
+  recordsFileName,
+  tailOf,
+} from './backup-folder.js';
+export {
+  type BackupList,
+  backupsIn,
+  type ClusterBackupSummary,
+  clustersByFolder,
+  describeClusterBackup,
+  type ListedStream,
+  listingOf,
+  lockClusterBackup,
+  nameOfListed,
+  partOfFolder,
+  readBackupList,
+  STREAM_FOLDER,
+  summaryOfList,
+  writeBackupList,
+} from './backup-list.js';
+export { BackupWriter } from './backup-writer.js';

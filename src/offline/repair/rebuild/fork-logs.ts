@@ -1,0 +1,39 @@
+import { CounterSet } from '../../../base/index.js';
+import { StreamMachine } from '../../../machine/stream/index.js';
+import type { GroupLog } from '../../../raft-group/index.js';
+import type { NewClusterPlan } from '../../../storage/directory/index.js';
+import type { LogRecord } from '../../../wire/index.js';
+import { ancestryRecord } from '../../ancestry-record.js';
+import { InheritedErasures } from '../../inherited-erasures.js';
+import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '../../new-cluster-membership.js';
+
+/** Appends the listed erasures and an ancestry record to each stream that gets a new incarnation. Idempotent. */
+export async function forkLogs(node: StoppedFolder, groups: NewClusterPlan['groups']): Promise<void> {
+  const storage = await openFolder(node);
+  try {
+    for (const { group, parent, erased = [] } of groups) {
+      if (parent === undefined) continue;
+      const log = storage.group(group);
+      const records = await closingRecords(log, parent, CounterSet.decode(erased));
+      const { term } = tailAfterAll(log.recovered.tail, records);
+      const raised = term > log.recovered.hardState.term && { hardState: { term, vote: undefined } };
+      if (records.length > 0) await storage.persist([{ group, records, ...raised }]);
+    }
+  } finally {
+    await storage.close();
+  }
+}
+
+async function closingRecords(log: GroupLog, parent: string, erased: CounterSet): Promise<LogRecord[]> {
+  const { begin, tail, state } = log.recovered;
+  const { appliedIndex, erasureIndex, ancestry: applied } = StreamMachine.decode(state);
+  const erasures = new InheritedErasures(erased, erasureIndex);
+  let ancestry = applied;
+  for await (const record of recordsBetween(log, erased.last === 0 ? appliedIndex : begin.index, tail.index)) {
+    erasures.observe(record);
+    if (record.index > appliedIndex) ancestry = ancestry.after(record);
+  }
+  if (ancestry.descendsFrom(parent)) return [];
+  const records = erasures.recordsAfter(tail, ancestry);
+  return [...records, ancestryRecord(tailAfterAll(tail, records), [parent])];
+}

@@ -1,0 +1,160 @@
+import { purgeCheckpoint } from '../../backup/index.js';
+import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
+import {
+  type AncestorLog,
+  type Ancestry,
+  decodeErasure,
+  type Erased,
+  type ErasurePart,
+  type ExportedErasure,
+  type Lineage,
+  listedCounters,
+  type RecurringSchedule,
+  recurringRecordsOf,
+  StreamMachine,
+} from '../../machine/stream/index.js';
+import { FEATURES, versionHas } from '../../operations/index.js';
+import { asRestored, purgeRecord } from '../../stream/index.js';
+import type { Checkpoint, LogRecord, LogTail } from '../../wire/index.js';
+import { ancestryRecord } from '../ancestry-record.js';
+import { InheritedErasures } from '../inherited-erasures.js';
+import { tailAfterAll } from '../new-cluster-membership.js';
+
+/** The backed-up log from which a stream is restored. */
+export interface ParentLog {
+  readonly incarnation: string;
+  readonly checkpoint: Checkpoint;
+  /** Yields all records, including those after the restore point. */
+  records(): AsyncIterable<readonly LogRecord[]>;
+  /** The log's own erasures whose events the records still hold. */
+  readonly pending?: Erased | undefined;
+}
+
+export interface DescentOptions {
+  readonly erasures?: readonly ExportedErasure[] | undefined;
+  /** The `recurring` records that lose their events, in addition to those of the log's own erasures. */
+  readonly schedules?: CounterSet | undefined;
+  /** Whether the restore may end before the backup does. */
+  readonly isPartial: boolean;
+}
+
+interface Inheritance {
+  readonly incarnation: string;
+  readonly start: StreamMachine;
+  /** The parent's ancestors. Those in its records are missing if nothing required a scan. */
+  readonly ancestors: readonly AncestorLog[];
+  /** The events to remove from the records. */
+  readonly leftOut: Erased | undefined;
+  /** The events that the restored stream must list as erased. */
+  readonly erased: CounterSet;
+  /** The parent's erasure records. Empty if nothing required a scan. */
+  readonly own: readonly OwnErasure[];
+}
+
+interface OwnErasure extends ErasurePart {
+  readonly index: LogIndex;
+}
+
+/** A listed erasure may be later than any record. */
+const AFTER_ALL_RECORDS: LogIndex = logIndex(Number.MAX_SAFE_INTEGER);
+
+/** Determines the ancestors and the erasures that a restored stream inherits. */
+export class Descent implements Lineage {
+  readonly incarnation: string;
+  readonly ancestors: readonly AncestorLog[];
+  /** The parent's checkpoint, without erased data. */
+  readonly checkpoint: Checkpoint;
+  private readonly inheritance: Inheritance;
+
+  private constructor(checkpoint: Checkpoint, inheritance: Inheritance) {
+    const { incarnation, ancestors, leftOut } = inheritance;
+    this.incarnation = incarnation;
+    this.ancestors = ancestors;
+    this.checkpoint = leftOut === undefined ? checkpoint : purgeCheckpoint(checkpoint, leftOut);
+    this.inheritance = inheritance;
+  }
+
+  /** Reads the whole backup if later records can affect earlier ones. */
+  static async of(
+    parent: ParentLog,
+    { erasures = [], schedules = CounterSet.EMPTY, isPartial }: DescentOptions,
+  ): Promise<Descent> {
+    const { incarnation, checkpoint, pending } = parent;
+    const start = checkpoint.before.index === 0 ? StreamMachine.initial() : StreamMachine.decode(checkpoint.state);
+    let { ancestry } = start;
+    const own: OwnErasure[] = [];
+    for await (const records of isPartial || erasures.length > 0 ? parent.records() : [])
+      for (const record of records) {
+        ancestry = ancestry.after(record);
+        if (record.kind === 'erasure') own.push({ index: record.index, ...decodeErasure(record.payload) });
+      }
+    const { ancestors } = ancestry;
+    const listed = listedCounters({ incarnation, ancestors }, erasures);
+    const counters = CounterSet.union([listed, pending?.counters ?? CounterSet.EMPTY]);
+    const recurring = CounterSet.union([schedules, pending?.recurring ?? CounterSet.EMPTY]);
+    const leftOut =
+      listed.last === 0 && schedules.size === 0 ? pending : { through: AFTER_ALL_RECORDS, counters, recurring };
+    const erased = CounterSet.union([listed, ...own.map((each) => each.counters)]);
+    return new Descent(checkpoint, { incarnation, start, ancestors, leftOut, erased, own });
+  }
+
+  /** Starts one pass over the records. */
+  begin(): DescendantLog {
+    return new DescendantLog(this.inheritance);
+  }
+}
+
+/** Converts the records of a backup into those of the restored stream. */
+export class DescendantLog {
+  /** Covers the records returned so far. */
+  ancestry: Ancestry;
+  private readonly inheritance: Inheritance;
+  private readonly erasures: InheritedErasures;
+  private lastCounter = 0;
+
+  constructor(inheritance: Inheritance) {
+    this.inheritance = inheritance;
+    this.ancestry = inheritance.start.ancestry;
+    this.erasures = new InheritedErasures(inheritance.erased, inheritance.start.erasureIndex);
+  }
+
+  /** The number of events and copies that were left out so far. */
+  get erasedEvents(): number {
+    const { leftOut, start } = this.inheritance;
+    let count = 0;
+    for (const [first, last] of CounterSet.union([
+      leftOut?.counters ?? CounterSet.EMPTY,
+      this.erasures.foundCopies,
+    ]).ranges())
+      count += this.ancestry.count(Math.max(first, start.nextCounter), Math.min(last, this.lastCounter));
+    return count;
+  }
+
+  /** Removes the erased events and their copies from the next record. */
+  take(record: LogRecord): LogRecord {
+    const { leftOut } = this.inheritance;
+    this.ancestry = this.ancestry.after(record);
+    this.lastCounter = record.firstCounter + record.eventCount - 1;
+    const copies = this.erasures.observe(record);
+    const purged = leftOut === undefined ? record : purgeRecord(record, leftOut);
+    if (copies.length === 0) return asRestored(purged);
+    return asRestored(purgeRecord(purged, { through: AFTER_ALL_RECORDS, counters: CounterSet.of(copies) }));
+  }
+
+  /** Returns the inherited erasures and, if the cluster version allows it, the ancestry record. */
+  closingRecords(
+    tail: LogTail,
+    version: number = FEATURES.ancestry.version,
+    schedules: readonly RecurringSchedule[] = [],
+  ): LogRecord[] {
+    const later = recurringRecordsOf(this.inheritance.own.filter(({ index }) => index > tail.index));
+    const records = this.erasures.recordsAfter(tail, this.ancestry, { schedules, records: later });
+    if (!versionHas(version, FEATURES.ancestry)) return records;
+    // A restore point before an earlier restore cuts off its ancestry record, but that ancestor has these events too.
+    const { ancestors, incarnation } = this.inheritance;
+    const cutOff = ancestors.map((each) => each.incarnation).filter((each) => !this.ancestry.descendsFrom(each));
+    const record = ancestryRecord(tailAfterAll(tail, records), [...cutOff, incarnation]);
+    this.ancestry = this.ancestry.after(record);
+    return [...records, record];
+  }
+}

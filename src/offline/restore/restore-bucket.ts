@@ -1,0 +1,206 @@
+/** Selects what to restore from a continuous backup. */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type BackedUpRun,
+  type BackedUpStream,
+  chooseHistory,
+  type History,
+  recordSuccessor,
+} from '../../backup/index.js';
+import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
+import { recurringRecordsOf, without } from '../../machine/stream/index.js';
+import { unlessDataLoss } from '../../storage/disk/index.js';
+import type { CopiedStream } from '../../wire/index.js';
+import { storeAt, summaryOfRun } from './restore-histories.js';
+import { timeOf } from './restore-point.js';
+import { NO_OP, rewritten } from './restore-rewrite.js';
+import {
+  checkGap,
+  isNamed,
+  partAt,
+  type RestoreSelection,
+  type RestoreSource,
+  type RestoreWarnings,
+  type SourceLog,
+  unknownStream,
+} from './restore-source.js';
+
+type Erasures = BackedUpStream['erasures'];
+
+const EARLIER_STREAM = 'select the earlier state with --through or --history';
+
+interface Selected {
+  readonly listed?: CopiedStream;
+  readonly backup: BackedUpStream;
+}
+
+export async function openBucket(
+  selection: RestoreSelection,
+  warnings: RestoreWarnings,
+  into?: string,
+): Promise<RestoreSource> {
+  const { backupDirectory: url, sourceStream = into, point } = selection;
+  const store = storeAt({ url, backupKey: selection.backupKey });
+  const throughMs = timeOf(point);
+  const chosen = await chooseHistory(store, { id: selection.history, throughMs });
+  const { id, earliestMs = 0 } = chosen.summary;
+  if (throughMs !== undefined && throughMs < earliestMs)
+    throw invalidArgument(
+      `through: the backup reaches back to ${new Date(earliestMs).toISOString()}; earlier data expired (--backup-keep)`,
+    );
+  // A time after the last upload is normal for an idle cluster, but one that has not come yet is probably local time.
+  if (throughMs !== undefined && throughMs > Date.now())
+    warnings.add('the restore point is in the future, so nothing is left out. A time without a zone is UTC');
+  for (const damage of chosen.damages)
+    warnings.tolerate(new FlotillaError('DATA_LOSS', damage), 'the events and erasures that depend on it are left out');
+  const { catalogue, takenMs, streams, missing } = await chosen.contentsAt(throughMs);
+  const selected = sourceStream === undefined ? streams : [streamNamed(sourceStream, streams, chosen, store.url)];
+  const skipped = skippedErasure(selected, selection.skipErasure);
+  const logs = selected.map(({ listed, backup }): SourceLog => {
+    const run = partAt(backup.runs, point);
+    const next = backup.runs[backup.runs.indexOf(run) + 1]?.begin;
+    checkGap({ stream: backup.name, tail: run.tail, next }, point, warnings);
+    for (const warning of warningsOf(backup, run, skipped)) warnings.add(`stream ${backup.name} ${warning}`);
+    const { wantedReplicas, initialSettings } = listed ?? {};
+    const summary = summaryOfRun(store.url, chosen, backup, run);
+    return { summary, wantedReplicas, initialSettings, ...contentsOf(backup, run, skipped) };
+  });
+  const replaceWith = (clusterId: string) => recordSuccessor(store, { clusterId, replaces: chosen, utcMs: Date.now() });
+  const history = { id, replaceWith };
+  if (sourceStream !== undefined) return { logs, history };
+  const accounts = await accountsAt(chosen, catalogue.accounts as Accounts, throughMs, warnings);
+  const counts = { users: accounts.users.length, apiKeys: accounts.apiKeys.length };
+  const summary = {
+    accounts: { ...counts, takenAt: new Date(takenMs).toISOString() },
+    confirmed: catalogue.confirmed,
+    missingStreams: missing.map(({ name }) => name),
+  };
+  const nodes = Math.max(1, ...catalogue.streams.map(({ actorIds }) => actorIds.length));
+  return { logs, history, cluster: { summary, accounts, nodes } };
+}
+
+/** If no such stream existed at the restore point, returns the last one that was deleted. */
+function streamNamed(name: string, existing: readonly Selected[], { streams }: History, url: string): Selected {
+  const deleted = streams.toSorted((a, b) => a.uploadedMs - b.uploadedMs).map((backup) => ({ backup }));
+  const found = [...deleted, ...existing].findLast(({ backup }) => isNamed(backup.name, name));
+  if (found !== undefined) return found;
+  throw unknownStream(
+    url,
+    name,
+    streams.map((stream) => stream.name),
+  );
+}
+
+/** Finds the parts of one erasure, given as `[HISTORY:][STREAM:]ID`. Its id is unique only within both. */
+function skippedErasure(streams: readonly Selected[], wanted: string | undefined): Erasures {
+  if (wanted === undefined) return [];
+  const all = streams.flatMap(({ backup: { name, erasures } }) =>
+    erasures
+      .filter(
+        (erasure) => !isLaterCopy(erasure) || !erasures.some((each) => each.id === erasure.id && !isLaterCopy(each)),
+      )
+      .map((erasure) => ({ erasure, label: `${erasure.history}:${name}:${erasure.id}` })),
+  );
+  const found = all.filter(({ label }) => `:${label}`.toLowerCase().endsWith(`:${wanted.toLowerCase()}`));
+  const labels = new Set(found.map(({ label }) => label));
+  if (labels.size === 1) return found.map(({ erasure }) => erasure);
+  if (labels.size > 1)
+    throw invalidArgument(`several erasures match "${wanted}"; use one of ${[...labels].join(', ')}`);
+  throw invalidArgument(
+    `the backup has no erasure "${wanted}" that can be skipped: the id is wrong, or its events were already purged ` +
+      '(--backup-purge-delay). "flotilla backups list" shows the erasures that are not purged yet. ' +
+      `If it was made before a restore, ${EARLIER_STREAM}`,
+  );
+}
+
+/** Whether a stream that was restored from this one only repeats the erasure. */
+function isLaterCopy({ isRepeated, index }: Erasures[number]): boolean {
+  return isRepeated && index === undefined;
+}
+
+/** A later copy of a skipped erasure would erase its events again. It may also stand for other erasures. */
+function withoutSkipped(erasure: Erasures[number], skipped: Erasures): Erasures[number] {
+  if (!isLaterCopy(erasure) || skipped.length === 0) return erasure;
+  const minus = (all: CounterSet, some: CounterSet): CounterSet =>
+    CounterSet.union(
+      without([...all.ranges()], [...some.ranges()]).map(([first, last]) => CounterSet.range(first, last)),
+    );
+  const counters = minus(erasure.counters, CounterSet.union(skipped.map((each) => each.counters)));
+  const records = minus(recurringRecordsOf([erasure]), recurringRecordsOf(skipped));
+  return { ...erasure, counters, recurring: { records: records.encode(), through: 0 } };
+}
+
+function contentsOf(
+  { incarnation, erasures, lastSearched }: BackedUpStream,
+  run: BackedUpRun,
+  skipped: Erasures,
+): Omit<SourceLog, 'summary'> {
+  const applied = erasures.flatMap((erasure) => (skipped.includes(erasure) ? [] : withoutSkipped(erasure, skipped)));
+  const isOwn = ({ index }: Erasures[number]): boolean => index !== undefined && index <= run.tail.index;
+  const own = applied.filter(isOwn);
+  const through = logIndex(own.reduce((last, { index = 0 }) => Math.max(last, index), 0));
+  const dropped = new Set(erasures.filter((erasure) => skipped.includes(erasure)).map(({ index }) => index));
+  const unerased = CounterSet.union(erasures.flatMap((each) => (skipped.includes(each) ? each.counters : [])));
+  return {
+    version: run.version,
+    pending:
+      through === 0
+        ? undefined
+        : {
+            through,
+            counters: CounterSet.union(own.map(({ counters }) => counters)),
+            recurring: recurringRecordsOf(own),
+          },
+    foreignErasures: applied.flatMap((each) =>
+      isOwn(each) ? [] : { incarnation, ranges: [...each.counters.ranges()] },
+    ),
+    erasedSchedules: recurringRecordsOf(applied.filter((each) => !isOwn(each))),
+    lastSearched,
+    unerased,
+    checkpoint: () => run.checkpoint(),
+    records: () => rewritten(run.records(), run.begin, ({ index }) => (dropped.has(index) ? NO_OP : undefined)),
+  };
+}
+
+function* warningsOf({ erasures, runs }: BackedUpStream, run: BackedUpRun, skipped: Erasures): Generator<string> {
+  if (run.lacksErasures)
+    yield 'may have erased events again, because an erasure was lost in a gap of its backup. ' +
+      'Repeat the erasures made since the restore point';
+  else if (run !== runs.at(-1))
+    yield 'is restored from before a gap in its backup. Repeat any erasures made since then';
+  const mistaken = erasures.find((erasure) => skipped.includes(erasure));
+  if (mistaken === undefined) return;
+  if (mistaken.isRepeated)
+    yield `may lack the events of erasure ${mistaken.id}, which was made before a restore. ` +
+      `To get them, ${EARLIER_STREAM}`;
+  if (erasures.some((each) => !skipped.includes(each) && !isLaterCopy(each) && each.uploadedMs >= mistaken.uploadedMs))
+    yield `has later erasures, which did not search the events of erasure ${mistaken.id}. Repeat them`;
+}
+
+/** Compares the accounts that were uploaded by the restore point with the newest ones. */
+async function accountsAt(
+  history: History,
+  uploaded: Accounts,
+  throughMs: number | undefined,
+  warnings: RestoreWarnings,
+): Promise<Accounts> {
+  const latest = throughMs === undefined ? undefined : await unlessDataLoss(history.contentsAt());
+  if (throughMs === undefined || latest === undefined) return uploaded;
+  const newest = latest.catalogue.accounts as Accounts;
+  const completed = <Account extends ApiKey | User>(
+    what: string,
+    then: readonly Account[],
+    now: readonly Account[],
+  ) => {
+    const outdated = then.filter((account) => !isDeepStrictEqual(account, accountNamed(now, account.name)));
+    const names = outdated.map(({ name }) => name).join(', ');
+    if (names !== '') warnings.add(`${what} that were revoked or changed later work as before again: ${names}`);
+    // An account is uploaded up to one interval after its creation.
+    return [...then, ...now.filter(({ name, createdMs }) => createdMs <= throughMs && !accountNamed(then, name))];
+  };
+  return {
+    apiKeys: completed('API keys', uploaded.apiKeys, newest.apiKeys),
+    users: completed('users', uploaded.users, newest.users),
+  };
+}

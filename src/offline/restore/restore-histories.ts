@@ -1,0 +1,148 @@
+/** Describes and verifies what can be restored from a continuous backup. */
+
+import {
+  ancestorsOf,
+  type BackedUpRun,
+  type BackedUpStream,
+  chooseHistory,
+  type History,
+  listHistories,
+} from '../../backup/index.js';
+import { CounterSet, invalidArgument } from '../../base/index.js';
+import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
+import { unlessDataLoss } from '../../storage/disk/index.js';
+import type { BackupSummary } from '../backup/backup.js';
+import { extentOf } from '../counter-extent.js';
+import { partAt } from './restore-source.js';
+
+export interface BackupLocation {
+  /** The `--backup-url` of the nodes. */
+  readonly url: string;
+  /** The key of an encrypted backup, or the path of its file. */
+  readonly backupKey?: string | undefined;
+}
+
+/** The continuous backup of one cluster. Times are in ISO 8601. */
+export interface BackupHistory {
+  readonly id: string;
+  readonly createdAt: string;
+  /** Null if nothing was uploaded yet. An idle cluster uploads nothing. */
+  readonly uploadedAt: string | null;
+  /** The earliest restore point, or null if nothing has expired. */
+  readonly earliestAt: string | null;
+  readonly replaces: string | null;
+  readonly replacedBy: readonly string[];
+  readonly streams: readonly HistoryStream[];
+  /** Streams that exist, but were never uploaded. */
+  readonly missingStreams: readonly string[];
+  /** Describes each corrupt or missing object that was found. */
+  readonly damages: readonly string[];
+}
+
+/** Describes the part after the stream's last gap. `confirmed` is false if the last upload did not reach its end. */
+export interface HistoryStream extends BackupSummary {
+  readonly deletedAt: string | null;
+  /** The erasures whose events are still in the bucket. A restore can skip one of them. */
+  readonly unpurgedErasures: readonly { readonly id: string; readonly events: number; readonly uploadedAt: string }[];
+}
+
+/**
+ * Lists the histories under a URL, oldest first, without reading their events.
+ *
+ * @example
+ * const histories = await listBackupHistories({ url: 's3://bucket/shop' });
+ */
+export async function listBackupHistories(location: BackupLocation): Promise<BackupHistory[]> {
+  const store = storeAt(location);
+  const described: BackupHistory[] = [];
+  for (const history of await listHistories(store)) described.push(await describe(store.url, history));
+  return described;
+}
+
+/**
+ * Reads every object of a history. By default, that is the one that a restore would use, and `damages` also covers the
+ * histories that it replaces, because a restore to an earlier time reads those.
+ *
+ * @example
+ * const { damages } = await verifyBackupHistory({ url: 's3://bucket/shop' });
+ */
+export async function verifyBackupHistory(
+  location: BackupLocation & { readonly history?: string | undefined },
+  onProgress?: (progress: { readonly bytes: number; readonly of: number }) => void,
+): Promise<BackupHistory> {
+  const store = storeAt(location);
+  const history = await chooseHistory(store, { id: location.history });
+  const replaced =
+    location.history === undefined && history.summary.replaces !== undefined
+      ? ancestorsOf(history, await listHistories(store))
+      : [];
+  const damages = new Set(await history.verify(onProgress));
+  for (const ancestor of replaced) for (const damage of await ancestor.verify(onProgress)) damages.add(damage);
+  return { ...(await describe(store.url, history)), damages: [...damages] };
+}
+
+export function storeAt({ url, backupKey }: BackupLocation): ObjectStore {
+  if (!isObjectUrl(url))
+    throw invalidArgument(
+      'expected the s3:// or file:// URL of a continuous backup; for a directory, run "flotilla restore --verify-only"',
+    );
+  return openObjectStore(url, backupKey === undefined ? {} : { key: readBackupKey(backupKey) });
+}
+
+export function summaryOfRun(url: string, history: History, stream: BackedUpStream, run: BackedUpRun): BackupSummary {
+  const { name, incarnation, ancestry, gaps, uploadedMs, completeMs = 0 } = stream;
+  const { begin, tail, files, bytes } = run;
+  return {
+    directory: url,
+    stream: name,
+    clusterId: history.summary.clusterId,
+    incarnation,
+    takenAt: new Date(Math.max(uploadedMs, completeMs)).toISOString(),
+    confirmed: !stream.isStale,
+    firstIndex: begin.index + 1,
+    lastIndex: tail.index,
+    lastTerm: tail.term,
+    ...extentOf(ancestry, ancestry.firstFrom(begin.nextCounter), ancestry.lastThrough(tail.nextCounter - 1)),
+    files,
+    bytes,
+    ...(gaps.length > 0 && { gaps }),
+  };
+}
+
+async function describe(url: string, history: History): Promise<BackupHistory> {
+  const { id, createdMs, uploadedMs, earliestMs, replaces = null, replacedBy, streams } = history.summary;
+  const { missing = [] } = (streams === 0 ? undefined : await unlessDataLoss(history.contentsAt())) ?? {};
+  return {
+    id,
+    createdAt: new Date(createdMs).toISOString(),
+    uploadedAt: timeOrNull(uploadedMs),
+    earliestAt: timeOrNull(earliestMs),
+    replaces,
+    replacedBy,
+    streams: history.streams.map((stream) => ({
+      ...summaryOfRun(url, history, stream, partAt(stream.runs, undefined)),
+      deletedAt: timeOrNull(stream.deletedMs),
+      unpurgedErasures: erasuresOf(stream),
+    })),
+    missingStreams: missing.map(({ name }) => name),
+    damages: history.damages,
+  };
+}
+
+function erasuresOf({ erasures }: BackedUpStream): HistoryStream['unpurgedErasures'] {
+  const merged = new Map<string, { id: string; uploadedMs: number; parts: CounterSet[] }>();
+  for (const { id, history, counters, uploadedMs } of erasures) {
+    const erasure = merged.get(`${history}:${id}`) ?? { id, uploadedMs, parts: [] };
+    erasure.parts.push(counters);
+    merged.set(`${history}:${id}`, erasure);
+  }
+  return [...merged.values()].map(({ id, uploadedMs, parts }) => ({
+    id,
+    events: CounterSet.union(parts).size,
+    uploadedAt: new Date(uploadedMs).toISOString(),
+  }));
+}
+
+function timeOrNull(timeMs: number | undefined): string | null {
+  return timeMs === undefined ? null : new Date(timeMs).toISOString();
+}

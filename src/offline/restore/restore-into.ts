@@ -1,0 +1,63 @@
+import { FlotillaError, present } from '../../base/index.js';
+import type { FlotillaClient } from '../../client/index.js';
+import { countUnusedErasures } from '../../machine/stream/index.js';
+import { FEATURES, versionHas } from '../../operations/index.js';
+import { checkpointFormatOf, encodeCheckpoint } from '../../wire/index.js';
+import type { RestoredLog } from './restore.js';
+import { checkRestoreOptions } from './restore-options.js';
+import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.js';
+import type { RestoreSelection } from './restore-source.js';
+import { erasureSteps, streamSteps } from './restore-steps.js';
+import { requireEvents, type StreamOutcome, StreamRestore } from './restore-stream.js';
+
+export interface RestoreIntoOptions extends RestoreSelection {
+  readonly client: Pick<FlotillaClient, 'restoreLog'>;
+  /** The name of the new stream. */
+  readonly stream: string;
+  /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
+  readonly replicas?: number | undefined;
+}
+
+export interface RestoredInto extends RestoredLog, RestoreReport {
+  /** What remains to be done, in order. */
+  readonly nextSteps: readonly string[];
+}
+
+/**
+ * Restores a backup as a new stream in a running cluster. From the backup of a whole cluster, it takes `sourceStream`,
+ * or else the stream of the same name. Rejects with INVALID_ARGUMENT if the restore point is not in the backup, with
+ * DATA_LOSS if the backup is corrupt, and otherwise like `FlotillaClient.restoreLog`.
+ *
+ * @example
+ * await restoreInto({ client, backupDirectory: '/backups/orders', stream: 'orders-copy' });
+ */
+export async function restoreInto(options: RestoreIntoOptions): Promise<RestoredInto> {
+  const { client, stream, replicas, erasures = [] } = options;
+  checkRestoreOptions(options);
+  const plan = await planRestore(options, stream);
+  const log = present(plan.logs[0], 'no stream was selected');
+  const restore = await StreamRestore.prepare(log, plan);
+  countUnusedErasures([restore.descent], erasures);
+  const hasErasures = log.pending !== undefined || erasures.length > 0;
+  const needed = Math.max(log.version, hasErasures ? FEATURES.erasure.version : 0);
+  const checkpoint = encodeCheckpoint(restore.checkpoint, checkpointFormatOf(needed));
+  let outcome: StreamOutcome | undefined;
+  async function* records(version: number) {
+    outcome = yield* restore.records(version);
+    requireEvents([outcome]);
+  }
+  const send = (version: number) =>
+    client.restoreLog(stream, { checkpoint, records: () => records(version) }, { replicas });
+  const { incarnation } = await send(FEATURES.ancestry.version).catch((error: unknown) => {
+    const isOlder = error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED';
+    if (!isOlder || versionHas(needed, FEATURES.ancestry)) throw error;
+    return send(needed);
+  });
+  const sent = present(outcome, 'the restore ended before its last record');
+  const restored = { stream, incarnation, ...sent.contents };
+  return {
+    ...restored,
+    ...concludeRestore(plan, [sent]),
+    nextSteps: [...erasureSteps(plan, stream), ...streamSteps([restored])],
+  };
+}

@@ -1,0 +1,79 @@
+/** Changes records of a backup while it is restored. Each record keeps its index, because others refer to it. */
+import { actorId } from '../../base/index.js';
+import {
+  decodeErasure,
+  decodeSettings,
+  encodeErasure,
+  StreamMachine,
+  settingsCommand,
+} from '../../machine/stream/index.js';
+import {
+  type Checkpoint,
+  type LogRecord,
+  type LogTail,
+  sealRecord,
+  tailAfter,
+  withPurgedPayload,
+} from '../../wire/index.js';
+import type { RecordChunks } from './restore-point.js';
+
+type Content = Pick<LogRecord, 'kind' | 'payload'>;
+
+export const NO_OP: Content = { kind: 'no-op', payload: new Uint8Array(0) };
+
+/** A command names its proposer, but a `settings` record does not store it. */
+const ANY_ACTOR = actorId(1);
+
+/** Replaces the records for which `replace` returns a content, and recomputes the checksums from the first of them. */
+export async function* rewritten(
+  chunks: RecordChunks,
+  begin: LogTail,
+  replace: (record: LogRecord) => Content | undefined,
+): RecordChunks {
+  let tail = begin;
+  for await (const chunk of chunks)
+    yield chunk.map((record) => {
+      const content = replace(record);
+      const isUnchanged = content === undefined && record.previousChecksum === tail.checksum;
+      const result = isUnchanged ? record : resealed(record, tail, content ?? record);
+      tail = tailAfter(result);
+      return result;
+    });
+}
+
+function resealed(record: LogRecord, tail: LogTail, { kind, payload }: Content): LogRecord {
+  const { eventCount, firstCounter, timeMs: appendedMs, purgedBy } = record;
+  const unsealed = { kind, term: record.term, eventCount, firstCounter, appendedMs, payloadBytes: payload.byteLength };
+  const sealed = sealRecord(tail, unsealed, (target) => target.set(payload));
+  return purgedBy === undefined || kind !== record.kind ? sealed : withPurgedPayload(sealed, [payload], purgedBy);
+}
+
+/** Returns the log as it would be if retention had never deleted anything. */
+export function withoutRetention(chunks: RecordChunks, begin: LogTail): RecordChunks {
+  let hasDeleted = false;
+  return rewritten(chunks, begin, ({ kind, payload }) => {
+    switch (kind) {
+      case 'log-begin':
+        hasDeleted = true;
+        return NO_OP;
+      case 'settings':
+        return settingsCommand(ANY_ACTOR, { ...decodeSettings(payload), changes: {} });
+      case 'erasure':
+        // A replica purges all events before `firstCounter`, because they had expired.
+        return { kind, payload: encodeErasure({ ...decodeErasure(payload), firstCounter: 1 }) };
+      case 'aggregate-snapshot':
+      case 'attributed-snapshot':
+        // The state may have been folded without the deleted events.
+        return hasDeleted ? NO_OP : undefined;
+      default:
+        return undefined;
+    }
+  });
+}
+
+export function withoutLimits(checkpoint: Checkpoint): Checkpoint {
+  if (checkpoint.before.index === 0) return checkpoint;
+  const machine = StreamMachine.decode(checkpoint.state);
+  machine.liftLimits();
+  return { ...checkpoint, state: machine.encode() };
+}

@@ -1,0 +1,258 @@
+import { randomBytes } from 'node:crypto';
+import { join, resolve } from 'node:path';
+import { actorId, FlotillaError, type GroupId, groupId, invalidArgument, LIMITS, term } from '../../base/index.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
+import { DEFAULT_STREAM } from '../../event/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../machine/cluster/index.js';
+import type { RecordKind } from '../../machine/index.js';
+import { STREAM_KIND } from '../../machine/stream/index.js';
+import {
+  groupEntriesAmong,
+  groupsPathOf,
+  lockDirectory,
+  makeDirectories,
+  type NodeIdentity,
+  newIdentity,
+  nodePathOf,
+  restoringPathOf,
+  withExpectedFiles,
+  writeIdentity,
+  writeRestoreNotes,
+} from '../../storage/directory/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
+import type { LevelStorage } from '../../storage/index.js';
+import { nodeDisk, pathExists } from '../../storage/level/index.js';
+import { IndexWriter } from '../../stream/event-index/index.js';
+import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../wire/index.js';
+import { type DeprecatedRestoredFields, deprecatedRestoredFields } from '../compat/deprecated-fields.js';
+import {
+  beginNewCluster,
+  openFolder,
+  type StoppedFolder,
+  singleMemberConfiguration,
+  tailAfterAll,
+} from '../new-cluster-membership.js';
+import { checkRestoreOptions } from './restore-options.js';
+import { concludeRestore, planRestore, prepareStream, type RestorePlan, type RestoreReport } from './restore-plan.js';
+import { emptyLog, type RestoreSelection, type SourceLog } from './restore-source.js';
+import { clusterSteps, notesOf, streamSteps } from './restore-steps.js';
+import { type RestoredContents, type StreamOutcome, StreamRestore } from './restore-stream.js';
+
+export interface RestoreOptions extends RestoreSelection {
+  readonly dataDir: string;
+  readonly actor: number;
+  /**
+   * The HOST:PORT to record for the node until its first start.
+   *
+   * @deprecated A node announces its address when it starts.
+   */
+  readonly address?: string | undefined;
+  /**
+   * Makes the new cluster the successor of a continuous backup's history. Later restores then follow it, and it purges
+   * and expires that history. By default, the new cluster is a fork, which never affects the original's backup.
+   */
+  readonly replace?: boolean | undefined;
+  /** The file system to write to. Default: {@link nodeDisk}. */
+  readonly disk?: Disk;
+  /** Default: `defaultSegmentBytes()`. */
+  readonly segmentBytes?: number;
+}
+
+/** A node restored from a backup. */
+export interface Restored extends RestoreReport, DeprecatedRestoredFields {
+  readonly directory: string;
+  readonly clusterId: string;
+  readonly streams: readonly RestoredLog[];
+  /** What remains to be done, in order. */
+  readonly nextSteps: readonly string[];
+}
+
+/** A restored stream. */
+export interface RestoredLog extends RestoredContents {
+  readonly stream: string;
+  readonly incarnation: string;
+}
+
+/** A stream that was written to the new node. */
+interface NewStream extends StreamOutcome {
+  readonly entry: CatalogueEntry;
+}
+
+type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly clusterId: string } };
+
+/**
+ * Restores a backup as the only member of a new cluster. It copies the records, then adds a single-node
+ * membership in a later term. The directory is renamed into place when complete, so a crash leaves no partial node and
+ * you can run the restore again.
+ *
+ * A single-stream backup becomes the stream `default`. A backup of all streams keeps their names, and also restores the
+ * users and API keys.
+ *
+ * Rejects with INVALID_ARGUMENT if the node's directory exists or the restore point is not in the backup, and with
+ * DATA_LOSS if the backup is corrupt.
+ *
+ * @example
+ * await restoreFrom({ backupDirectory: '/backups/default', dataDir: './data', actor: 1 });
+ */
+export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
+  const { dataDir, disk = nodeDisk } = options;
+  const actor = actorId(options.actor);
+  const clusterId = randomBytes(16).toString('hex');
+  checkRestoreOptions(options);
+  const plan = await planRestore(options);
+  const isSuccessor = options.replace === true;
+  if (isSuccessor && (plan.history === undefined || plan.cluster === undefined))
+    throw invalidArgument('replace: applies only to restoring a whole cluster from the URL of a continuous backup');
+  const parent = resolve(dataDir);
+  const directory = nodePathOf(parent, actor);
+  if (await pathExists(directory))
+    throw new FlotillaError(
+      'INVALID_ARGUMENT',
+      `${directory} already exists: restore into another --data-dir, or move the folder away`,
+    );
+  const path = restoringPathOf(parent, actor);
+  await makeDirectories(path);
+  const lock = await lockDirectory(join(path, 'lock'));
+  if (lock === undefined)
+    throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
+  try {
+    // Use the newest format, because an older release that backs up a newer node cannot determine which version the
+    // data requires.
+    const folder = { path, identity: { ...newIdentity(actor), format: NEWEST_GUARD_FORMAT, clusterId }, disk };
+    const written = await fill(folder, plan, options).finally(() => lock.release());
+    const report = concludeRestore(plan, written);
+    // This comes first, so that a failure leaves no node. Restores ignore a successor that has never uploaded.
+    if (isSuccessor) await plan.history?.replaceWith(clusterId);
+    await disk.rename(path, directory);
+    await disk.syncDirectory(parent);
+    const streams = written.map(({ entry, contents }) => ({
+      stream: entry.name,
+      incarnation: entry.incarnation,
+      ...contents,
+    }));
+    const nextSteps = [...clusterSteps(plan, { dataDir, actor, directory, isSuccessor }), ...streamSteps(streams)];
+    return { directory, clusterId, streams, ...report, nextSteps, ...deprecatedRestoredFields(streams) };
+  } catch (error) {
+    // If the removal fails, the next restore recreates the contents.
+    await disk.remove(path).catch(() => undefined);
+    throw error;
+  }
+}
+
+async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions): Promise<NewStream[]> {
+  const { path, identity, disk } = folder;
+  await disk.remove(groupsPathOf(path));
+  await disk.makeDirectory(groupsPathOf(path));
+  const storage = await openFolder(folder, options.segmentBytes);
+  const streams: NewStream[] = [];
+  const write = async (log: SourceLog, restore: StreamRestore | undefined): Promise<void> => {
+    if (restore === undefined) return;
+    const last = Math.max(DEFAULT_GROUP, ...streams.slice(-2).map(({ entry }) => entry.group));
+    const entry = entryOf(log, plan, identity, groupId(last + 1));
+    streams.push({ entry, ...(await writeStream(storage, entry, restore)) });
+  };
+  try {
+    for (const log of plan.logs) await write(log, await prepareStream(log, plan));
+    if (!streams.some(({ entry }) => entry.group === DEFAULT_GROUP)) {
+      const log = emptyLog(DEFAULT_STREAM);
+      await write(log, await StreamRestore.prepare(log, plan));
+    }
+    await createClusterGroup(storage, identity, streams, plan, options.address);
+  } finally {
+    await storage.close();
+  }
+  await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
+  await writeRestoreNotes(folder, notesOf(plan));
+  await writeIdentity(path, withExpectedFiles(identity, groupEntriesAmong(await disk.list(groupsPathOf(path)))), disk);
+  await disk.syncDirectory(path);
+  return streams;
+}
+
+/** Creates group 0 with the new cluster's member, streams and accounts. */
+async function createClusterGroup(
+  storage: LevelStorage,
+  identity: NewNode['identity'],
+  written: readonly NewStream[],
+  { cluster }: RestorePlan,
+  address = '',
+): Promise<void> {
+  const { clusterId, actor, instance } = identity;
+  const group = CLUSTER_GROUP;
+  const incarnation = incarnationOf(clusterId, CLUSTER_GROUP_NAME);
+  await storage.createGroup({
+    group,
+    incarnation,
+    machine: CLUSTER_KIND.name,
+    membership: singleMemberConfiguration(identity),
+  });
+  const streams = written.map(({ entry }) => entry).sort((a, b) => a.group - b.group);
+  // The node announces its real address when it starts.
+  const founding: Founding = { clusterId, members: [{ actor, instance, address }], streams };
+  const records: LogRecord[] = [];
+  const append = (kind: RecordKind, content: object): void => {
+    const payload = encodeContent(content);
+    const unsealed = { kind, term: term(1), eventCount: 0, payloadBytes: payload.byteLength };
+    records.push(sealRecord(tailAfterAll(EMPTY_LOG_TAIL, records), unsealed, (target) => target.set(payload)));
+  };
+  append('cluster', founding);
+  for (const apiKey of cluster?.accounts?.apiKeys ?? []) append('api-key', apiKey);
+  for (const user of cluster?.accounts?.users ?? []) append('user', user);
+  await storage.persist([{ group, records, hardState: { term: term(1), vote: undefined } }]);
+}
+
+function entryOf(
+  log: SourceLog,
+  plan: RestorePlan,
+  { clusterId, actor }: NewNode['identity'],
+  group: GroupId,
+): CatalogueEntry {
+  const name = plan.cluster === undefined ? DEFAULT_STREAM : log.summary.stream;
+  const { validation } = log.initialSettings ?? {};
+  const initialSettings = plan.selection.retention === false ? validation && { validation } : log.initialSettings;
+  const entry = {
+    name,
+    group,
+    incarnation: incarnationOf(clusterId, name),
+    ...(initialSettings && { initialSettings }),
+  };
+  if (name === DEFAULT_STREAM) return { ...entry, group: DEFAULT_GROUP };
+  const wanted = log.wantedReplicas ?? LIMITS.streamReplicasDefault;
+  return { ...entry, placement: { wanted, replicas: [actor], leader: actor, founders: [], later: [] } };
+}
+
+async function writeStream(
+  storage: LevelStorage,
+  { group, incarnation }: CatalogueEntry,
+  restore: StreamRestore,
+): Promise<StreamOutcome> {
+  const checkpoint = { ...restore.checkpoint, incarnation };
+  const { before, membership } = checkpoint;
+  await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
+  const snapshot = before.index > 0 ? { snapshot: checkpoint } : {};
+  const hardState = { term: term(Math.max(1, restore.lastTerm)), vote: undefined };
+  await storage.persist([{ group, records: [], hardState, ...snapshot }]);
+  const log = storage.group(group);
+  const indexWriter = new IndexWriter(log, before, 3);
+  const proof = new PurgeProof(log, snapshot.snapshot);
+  try {
+    const outcome = await restore.copy(async (records, state) => {
+      const stored = storage.persist([{ group, records }]);
+      const indexed = indexWriter.add(records, stored);
+      await Promise.allSettled([stored, indexed]);
+      await Promise.all([stored, indexed]);
+      proof.add(records);
+      log.recordCommitIndex(tailAfterAll(before, records).index);
+      // A segment starts only between two writes.
+      const index = state.appliedIndex;
+      if (log.checkpointDue(index) === index)
+        await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
+    });
+    await indexWriter.finish();
+    await indexWriter.compact();
+    await proof.finish(indexWriter);
+    return outcome;
+  } finally {
+    await indexWriter.close();
+  }
+}
