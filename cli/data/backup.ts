@@ -85,7 +85,7 @@ async function backUpStreams(directory: string, settings: Settings): Promise<num
 
 export function accountsText(accounts: ClusterBackupSummary['accounts'] | undefined): string {
   if (!accounts) return 'The backup does not include users and API keys.\n';
-  return `Users: ${accounts.users}, API keys: ${accounts.apiKeys}, backed up ${accounts.takenAt}\n`;
+  return `Users: ${accounts.users}, API keys: ${accounts.apiKeys}, as of ${accounts.takenAt}\n`;
 }
 
 function warnOfOmissions({ backup: { confirmed, stream }, addedGaps = [] }: BackupRun): void {

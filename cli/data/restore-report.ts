@@ -29,12 +29,14 @@ export function printWarnings(report: RestoreReport, streams: readonly RestoredC
   for (const warning of report.warnings) warn(warning);
 }
 
-export function contentsText(contents: RestoredContents, { erasures }: RestoreSelection): string {
+/** `stream` is the name of the restored stream. */
+export function contentsText(stream: string, contents: RestoredContents, { erasures }: RestoreSelection): string {
   const { backup, erasedEvents, readableEvents, firstCounter, lastCounter, skippedCounters = 0 } = contents;
   const count =
     readableEvents === lastCounter - firstCounter + 1 - skippedCounters ? '' : ` (${readableEvents} readable)`;
   const leftOut = erasures !== undefined || erasedEvents > 0 ? `; left out ${erasedText(erasedEvents)}` : '';
-  return `${eventsText(contents)}${count} of stream ${backup.stream}, backed up ${backup.takenAt}${leftOut}`;
+  const source = backup.stream === stream ? '' : ` of stream ${backup.stream}`;
+  return `${eventsText(contents)}${count}${source}, backed up ${backup.takenAt}${leftOut}`;
 }
 
 /** Returns a line about the events that retention takes, or nothing if it takes none. */
@@ -53,7 +55,7 @@ export function retentionText(
 }
 
 export function streamLines(stream: string, contents: RestoredContents, selection: RestoreSelection): string {
-  return `  ${stream}: ${contentsText(contents, selection)}\n${retentionText(contents, '    ')}`;
+  return `  ${stream}: ${contentsText(stream, contents, selection)}\n${retentionText(contents, '    ')}`;
 }
 
 export function stepsText(steps: readonly string[]): string {

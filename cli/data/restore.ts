@@ -181,7 +181,7 @@ async function restoreStream(selection: RestoreSelection, stream: string, settin
     reading('restoring', (onProgress) => restoreInto({ ...selection, client, stream, replicas, onProgress })),
   );
   printWarnings(restored, [restored]);
-  const text = `Stream ${stream} contains ${contentsText(restored, selection)}.\n${retentionText(restored)}`;
+  const text = `Stream ${stream} contains ${contentsText(stream, restored, selection)}.\n${retentionText(restored)}`;
   await printResult(settings.flag('json') ? restored : text + stepsText(restored.nextSteps));
 }
 

@@ -18,7 +18,7 @@ async function populated() {
   return { site, original, chosen };
 }
 
-test('an empty node and a fork never change another history, and make the choice ambiguous', async () => {
+test('an empty node and a fork never change another history, and the fork makes the choice ambiguous', async () => {
   const { site, original, chosen } = await populated();
   const before = site.keys(original.clusterId);
   const fork = await site.restore(original, 'staging', false);
@@ -51,7 +51,7 @@ test('a restore follows a successor once that has uploaded everything', async ()
   await assert.rejects(chosen(), AMBIGUOUS);
   await successor.round();
   assert.deepEqual([await chosen(), await chosen(earlierMs)], [successor.clusterId, original.clusterId]);
-  assert.equal((await chooseHistory(site.store, { throughMs: earlierMs })).latestId, successor.clusterId);
+  assert.equal((await chooseHistory(site.store, { throughMs: earlierMs })).latest.id, successor.clusterId);
 });
 
 test('a successor erases from all its ancestors, and later expires them', async () => {
@@ -159,6 +159,7 @@ test('a wrong key is refused before anything is written or deleted', async () =>
   const site = new Site();
   const keyed = (fill?: number) => withEncryption(site.store, fill === undefined ? undefined : Buffer.alloc(32, fill));
   const cluster = site.start('original', { store: keyed(1) });
+  cluster.main.append('event');
   await cluster.settle();
   await cluster.backup.check();
   const before = site.keys('');

@@ -134,7 +134,7 @@ test('a restore warns of a time in the future', async (t) => {
   await node.stop();
   const warningsAt = async (utcMs: number) =>
     (await previewRestore({ backupDirectory: url, point: { kind: 'time', utcMs } })).warnings.join();
-  assert.equal(await warningsAt(await momentBetween()), '');
+  assert.doesNotMatch(await warningsAt(await momentBetween()), /future/);
   assert.match(await warningsAt(Date.now() + 3_600_000), /is in the future.*UTC/);
 });
 
@@ -254,10 +254,10 @@ test('a restore to a point in a gap reports the missing events and erasures', as
   await cluster.round();
   const preview = (through: string, exit = 0) => outputOf(['restore', url, '--dry-run', '--through', through], exit);
   const at = (timeMs: number) => preview(new Date(timeMs).toISOString());
-  assert.match(await at(withinMs), /may lack events from before that time.*00:00:10.000Z.*events 1 to 2 /s);
+  assert.match(await at(withinMs), /may lack events from before that time.*00:00:10.000Z.*events 1 to 2\b/s);
   assert.match(await at(beforeMs), /^warning: stream default may have erased events again[^\n]*\nNothing was/);
   assert.match(await preview('3', 1), /no event 3: retention deleted events 3 to 4 before their backup/);
-  assert.match(await preview('5'), /--through 5 means event 5; for an age.*has a gap.*events 5 to 5 /s);
+  assert.match(await preview('5'), /--through 5 means event 5; for an age.*has a gap.*events 5 to 5\b/s);
 });
 
 test('a node does not start empty beside an interrupted restore', async (t) => {
@@ -293,6 +293,6 @@ test('a corrupt or missing object is named, and --intact-only restores the event
     assert.ok(output.includes(basename(second)) && output.includes('--intact-only'), output);
   renameSync(second, `${bucket}.lost`);
   await assert.rejects(previewRestore({ backupDirectory: url, backupKey }), { code: 'DATA_LOSS', message: /missing/ });
-  assert.match(await run([...restore, '--intact-only']), /^warning: .*default: events 1 to 1 /s);
+  assert.match(await run([...restore, '--intact-only']), /^warning: .*default: events 1 to 1\b/s);
   assert.deepEqual(await textsOf((await runNode(t, target('new').dataDir)).client()), ['a']);
 });

@@ -99,7 +99,7 @@ test('a restore to a time has the settings and consumer groups of that time', as
   await limit(client, 10);
   await write(client, 'later');
   await backUp(node, backup);
-  assert.match(await restore('--through', through), /^Actor 1 .*\n {2}default: events 1 to 100 of/);
+  assert.match(await restore('--through', through), /^Actor 1 .*\n {2}default: events 1 to 100, /);
   const restored = (await runNode(t, dataDir)).client();
   assert.deepEqual(await textsOf(restored), HUNDRED);
   assert.equal((await restored.stream()).settings.maxEvents, 500);

@@ -5,6 +5,7 @@ import { HistoryObjects } from './history-objects.js';
 import type { Origin } from './history-state.js';
 import { EMPTY_VIEW, loadView } from './history-view.js';
 import { historyIdsIn, isKeyMismatch } from './lineage.js';
+import { hadTakenOver, isBlank, missedUploads } from './succession.js';
 
 /** Lists the histories under a URL, oldest first. */
 export async function listHistories(store: ObjectStore): Promise<History[]> {
@@ -13,16 +14,15 @@ export async function listHistories(store: ObjectStore): Promise<History[]> {
 }
 
 /**
- * Returns the history whose id starts with `id`, or else the only one that has no successor. In that case, a time
- * before its start selects the ancestor that was current then. Rejects with INVALID_ARGUMENT if there is no such
- * history, or more than one.
+ * Returns the history whose id starts with `id`, or else the only one that has no successor. A time before it took over
+ * selects the ancestor that was serving then. Rejects with INVALID_ARGUMENT if there is no such history, or several.
  */
 export async function chooseHistory(
   store: ObjectStore,
   { id, throughMs }: { readonly id?: string | undefined; readonly throughMs?: number | undefined } = {},
 ): Promise<History> {
   const all = await loadAll(store);
-  const candidates = id === undefined ? all.filter((each) => isCandidate(each, all)) : named(all, id);
+  const candidates = id === undefined ? await candidatesAmong(all) : named(all, id);
   const [latest] = candidates;
   if (latest === undefined && id === undefined && all.length > 0)
     throw invalidArgument(`${store.url} holds no continuous backup yet: its first upload has not finished`);
@@ -30,17 +30,23 @@ export async function chooseHistory(
     throw invalidArgument(`${store.url} holds no continuous backup: specify the --backup-url of the nodes`);
   if (latest === undefined) throw invalidArgument(`${store.url} has no history "${id}". It has ${listOf(all, all)}`);
   if (candidates.length > 1)
-    throw invalidArgument(`${store.url} has several histories; choose one with --history: ${listOf(candidates, all)}`);
+    throw invalidArgument(
+      `${store.url} has several histories; choose one with --history: ${listOf(candidates, all)}. ` +
+        'If you do not need one, stop its cluster and delete its folder, which is named after its id',
+    );
   if (latest.keyError !== undefined) throw latest.keyError;
   let chosen = latest;
-  while (id === undefined && throughMs !== undefined && throughMs < (chosen.view.origin?.createdMs ?? 0)) {
-    const replaced = chosen.view.origin?.replaces;
-    const parent = all.find(({ objects }) => objects.id === replaced);
-    if (parent === undefined || !hasData(parent)) break;
+  for (let parent = parentOf(chosen, all); parent && throughMs !== undefined; parent = parentOf(chosen, all)) {
+    if (!hasData(parent) || (await hadTakenOver(chosen, parent.view, throughMs))) break;
+    // A history that was named stays usable if its ancestor is not.
+    if (id !== undefined && new History(parent, []).damages.length > 0) break;
     if (parent.keyError !== undefined) throw parent.keyError;
     chosen = parent;
   }
-  return new History(chosen, successorsOf(chosen, all), latest.objects.id);
+  return new History(chosen, successorsOf(chosen, all), {
+    ...(chosen !== latest && { latest: new History(latest, successorsOf(latest, all)).summary }),
+    missedStreams: missedUploads(parentOf(chosen, all)?.view ?? EMPTY_VIEW, chosen.view),
+  });
 }
 
 /** Lists the histories that one replaces, newest first. */
@@ -55,7 +61,8 @@ export async function recordSuccessor(
   { clusterId, replaces, utcMs }: { readonly clusterId: string; readonly replaces: History; readonly utcMs: number },
 ): Promise<void> {
   const objects = new HistoryObjects({ store }, clusterId);
-  const origin: Origin = { replaces: replaces.latestId, divergedFrom: [] };
+  const { id, uploadedMs = 0 } = replaces.latest;
+  const origin: Origin = { replaces: id, seenUploadMs: uploadedMs, divergedFrom: [] };
   await objects.put(objects.newName('history', 0, utcMs), origin);
 }
 
@@ -74,6 +81,10 @@ async function loadAll(store: ObjectStore): Promise<LoadedHistory[]> {
   return all.sort((a, b) => (a.view.origin?.createdMs ?? 0) - (b.view.origin?.createdMs ?? 0));
 }
 
+function parentOf({ view }: LoadedHistory, all: readonly LoadedHistory[]): LoadedHistory | undefined {
+  return all.find(({ objects }) => objects.id === view.origin?.replaces);
+}
+
 function successorsOf({ objects }: LoadedHistory, all: readonly LoadedHistory[]): LoadedHistory[] {
   return all
     .filter(({ view }) => view.origin?.replaces === objects.id)
@@ -83,6 +94,14 @@ function successorsOf({ objects }: LoadedHistory, all: readonly LoadedHistory[])
 /** Unreadable data counts, so that it is never silently skipped in favour of an older history. */
 function hasData({ view: { state, skipped, origin } }: LoadedHistory): boolean {
   return origin === undefined || state.catalogues.length + state.lost.length + skipped.length > 0;
+}
+
+async function candidatesAmong(all: readonly LoadedHistory[]): Promise<LoadedHistory[]> {
+  const candidates = all.filter((each) => isCandidate(each, all));
+  if (candidates.length < 2) return candidates;
+  const used: LoadedHistory[] = [];
+  for (const each of candidates) if (!(await isBlank(each))) used.push(each);
+  return used.length > 0 ? used : candidates;
 }
 
 /**

@@ -122,6 +122,8 @@ export interface Manifest {
 export interface Origin {
   /** The history that this one succeeds. */
   readonly replaces?: string;
+  /** The last upload to that history which the restore saw. Release 0.4.0 did not record it. */
+  readonly seenUploadMs?: number;
   /** The histories with the same cluster id that existed before this one. */
   readonly divergedFrom: readonly string[];
 }

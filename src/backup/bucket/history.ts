@@ -91,7 +91,7 @@ export interface BackedUpRun {
 
 interface HistoryContents {
   readonly catalogue: CatalogueCopy;
-  /** When the accounts were copied. */
+  /** The last time at which the cluster is known to have had these accounts. */
   readonly takenMs: number;
   readonly streams: readonly { readonly listed: CopiedStream; readonly backup: BackedUpStream }[];
   /** Streams that existed, but were never uploaded. */
@@ -113,16 +113,25 @@ export class History {
   /** Includes deleted streams. */
   readonly streams: readonly BackedUpStream[];
   /** The history that a restore from this one replaces. It is a successor if the restore goes back beyond that. */
-  readonly latestId: string;
+  readonly latest: HistorySummary;
+  /** The streams that lack events because the replaced cluster kept uploading after the restore. */
+  readonly missedStreams: readonly string[];
+  /** A time by which its cluster existed. */
+  readonly startedMs: number;
   private readonly state: HistoryState;
   private readonly reader: HistoryReader;
 
   /** `successors` includes indirect ones. */
-  constructor({ objects, view, keyError }: LoadedHistory, successors: readonly LoadedHistory[], latestId = objects.id) {
+  constructor(
+    { objects, view, keyError }: LoadedHistory,
+    successors: readonly LoadedHistory[],
+    { latest, missedStreams = [] }: Partial<Pick<History, 'latest' | 'missedStreams'>> = {},
+  ) {
     const { id } = objects;
     const { state, origin } = view;
     this.state = state;
-    this.latestId = latestId;
+    this.missedStreams = missedStreams;
+    this.startedMs = state.catalogues[0]?.takenMs ?? 0;
     this.reader = new HistoryReader(objects, view);
     this.damages = [
       ...(origin ? [] : [keyError?.message ?? `${objects.urlOf('log/history-*')} is missing or corrupt`]),
@@ -143,6 +152,7 @@ export class History {
       bytes: bytesOf(this.streams.flatMap(({ runs }) => runs)),
       streams: state.listed.length,
     };
+    this.latest = latest ?? this.summary;
   }
 
   /** Returns the streams and accounts at a time, or the oldest ones if the backup began later. */
@@ -170,7 +180,10 @@ export class History {
       return backup === undefined ? [] : [{ listed, backup }];
     });
     const missing = all.filter(({ incarnation }) => !backups.has(incarnation));
-    return { catalogue, takenMs: stored.takenMs, streams, missing };
+    // Each round compares the accounts, but uploads them only if they have changed.
+    const isCurrent = stored === catalogues.at(-1) && this.damages.length === 0;
+    const takenMs = Math.max(stored.takenMs, isCurrent ? Math.min(this.state.roundMs ?? 0, throughMs) : 0);
+    return { catalogue, takenMs, streams, missing };
   }
 
   /** Reads all data, and describes each corrupt or missing object. */

@@ -12,6 +12,7 @@ import { type Accounts, type ApiKey, accountNamed, type User } from '../../machi
 import { recurringRecordsOf, without } from '../../machine/stream/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import type { CopiedStream } from '../../wire/index.js';
+import { coverageWarnings, coveredMsOf } from './restore-coverage.js';
 import { storeAt, summaryOfRun } from './restore-histories.js';
 import { timeOf } from './restore-point.js';
 import { NO_OP, rewritten } from './restore-rewrite.js';
@@ -49,13 +50,15 @@ export async function openBucket(
     throw invalidArgument(
       `through: the backup reaches back to ${new Date(earliestMs).toISOString()}; earlier data expired (--backup-keep)`,
     );
-  // A time after the last upload is normal for an idle cluster, but one that has not come yet is probably local time.
-  if (throughMs !== undefined && throughMs > Date.now())
-    warnings.add('the restore point is in the future, so nothing is left out. A time without a zone is UTC');
   for (const damage of chosen.damages)
     warnings.tolerate(new FlotillaError('DATA_LOSS', damage), 'the events and erasures that depend on it are left out');
   const { catalogue, takenMs, streams, missing } = await chosen.contentsAt(throughMs);
   const selected = sourceStream === undefined ? streams : [streamNamed(sourceStream, streams, chosen, store.url)];
+  const coveredMs = coveredMsOf(
+    chosen,
+    selected.map(({ backup }) => backup),
+  );
+  for (const warning of coverageWarnings(chosen, coveredMs, throughMs)) warnings.add(warning);
   const skipped = skippedErasure(selected, selection.skipErasure);
   const logs = selected.map(({ listed, backup }): SourceLog => {
     const run = partAt(backup.runs, point);
@@ -67,7 +70,7 @@ export async function openBucket(
     return { summary, wantedReplicas, initialSettings, ...contentsOf(backup, run, skipped) };
   });
   const replaceWith = (clusterId: string) => recordSuccessor(store, { clusterId, replaces: chosen, utcMs: Date.now() });
-  const history = { id, replaceWith };
+  const history = { id, coveredMs, successors: chosen.latest.replacedBy, replaceWith };
   if (sourceStream !== undefined) return { logs, history };
   const accounts = await accountsAt(chosen, catalogue.accounts as Accounts, throughMs, warnings);
   const counts = { users: accounts.users.length, apiKeys: accounts.apiKeys.length };

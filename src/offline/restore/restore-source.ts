@@ -70,7 +70,14 @@ export interface RestoreSource {
     readonly nodes: number;
   };
   /** Present for a continuous backup. `replaceWith` makes a new cluster the history's successor. */
-  readonly history?: { readonly id: string; readonly replaceWith: (clusterId: string) => Promise<void> };
+  readonly history?: {
+    readonly id: string;
+    /** The bucket has everything up to this time. */
+    readonly coveredMs: number;
+    /** The clusters that earlier restores have already made its successors. */
+    readonly successors: readonly string[];
+    readonly replaceWith: (clusterId: string) => Promise<void>;
+  };
 }
 
 /** Collects what the user must know about a restore, and decides whether it continues after corruption. */

@@ -1,4 +1,4 @@
-/** Lists what remains to be done after a restore. `doctor` reports the same steps until they are done. */
+/** Lists what remains to be done after a restore, in the order and the words of docs/operations/restore.md. */
 import { LIMITS, shellCommand } from '../../base/index.js';
 import { type RestoreNotes, restoreNotePath } from '../../storage/directory/index.js';
 import type { RestorePlan } from './restore-plan.js';
@@ -16,11 +16,14 @@ export function notesOf({ cluster }: RestorePlan): RestoreNotes {
   };
 }
 
+type RestoredStreams = readonly (RestoredContents & { readonly stream: string })[];
+
 interface NewCluster {
   readonly dataDir: string;
   readonly actor: number;
   readonly directory: string;
   readonly isSuccessor: boolean;
+  readonly streams: RestoredStreams;
 }
 
 export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<string> {
@@ -31,41 +34,43 @@ export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<st
   yield `Start the node: ${shellCommand`flotilla -d ${node.dataDir} -A ${node.actor}`}${uploads} …\n` +
     'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.';
   if (nodes !== undefined || plan.cluster === undefined)
-    yield 'Start additional nodes on empty directories, with this one as --peer-addr.';
+    yield 'Start the other nodes on empty directories, with this one as --peer-addr. Do not restore on them.';
   if (accounts !== undefined)
     yield `Repeat the revocations and password changes made since ${accounts}: revoked keys work again.\n` +
       shellCommand`Then confirm it: rm ${restoreNotePath(node.directory, 'accounts')}`;
+  // An erasure may select by added tags, and a read model must not be rebuilt from erased events.
+  yield 'Run migrate() if you use typed events, in case the restore left out tags that it had added.';
   yield* erasureSteps(plan, 'NAME');
+  yield* streamSteps(node.streams, node.isSuccessor);
   if (plan.history === undefined)
     yield 'Point scheduled backups at a new, empty directory, or start the nodes with --backup-url.';
   else if (!node.isSuccessor)
-    yield 'Start the nodes with --backup-url if this copy needs backups. It gets a separate history.\n' +
+    yield 'Start the nodes with --backup-url if this fork needs backups. It gets a separate history.\n' +
       'If it takes the place of the original, restore with --replace instead.';
   yield 'Restart the applications. Consumer groups and projections continue from their restored positions.';
 }
 
-/** A directory lacks the erasures since its last run. */
+/** A backup lacks the erasures since its last run or upload. */
 export function* erasureSteps({ history, selection }: RestorePlan, stream: string): Generator<string> {
-  if (history === undefined && selection.erasures === undefined)
-    yield 'If you erased events after the backup, erase them again or apply the exported list:\n' +
+  if (selection.erasures !== undefined) return;
+  if (history !== undefined)
+    yield `Repeat the erasures made since ${new Date(history.coveredMs).toISOString()}, the time of the last upload.`;
+  else
+    yield 'Repeat the erasures made since the backup, or apply the exported list:\n' +
       shellCommand`flotilla erasures apply --erasures FILE --stream ${stream}`;
 }
 
-export function streamSteps(streams: readonly (RestoredContents & { readonly stream: string })[]): string[] {
-  const resumes = streams.flatMap(({ stream, pausedWebhooks }) =>
-    pausedWebhooks.map((name) => shellCommand`\nflotilla webhook resume ${name} --stream ${stream}`),
-  );
-  const schedules = streams.flatMap(({ stream, pausedSchedules }) =>
-    pausedSchedules.map((name) => shellCommand`\nflotilla recurring resume ${name} --stream ${stream}`),
-  );
-  const lists = streams.flatMap(({ stream, projections }) =>
-    projections.length === 0 ? [] : shellCommand`\nflotilla projection list --stream ${stream}`,
-  );
-  return [
-    ...(resumes.length === 0 ? [] : [`Resume the paused webhooks if this copy should send:${resumes.join('')}`]),
-    ...(schedules.length === 0 ? [] : [`Resume the paused schedules if this copy should run:${schedules.join('')}`]),
-    ...(lists.length === 0
-      ? []
-      : [`Rebuild the projections whose read models contain events that were not restored:${lists.join('')}`]),
-  ];
+export function* streamSteps(streams: RestoredStreams, isSuccessor = false): Generator<string> {
+  const unless = isSuccessor ? '' : ', unless the original is still in use';
+  const steps = [
+    ['projections', 'projection rebuild', 'Rebuild the read models, which may contain events that were not restored'],
+    ['pausedWebhooks', 'webhook resume', `Resume the webhooks${unless}`],
+    ['pausedSchedules', 'recurring resume', `Resume the recurring schedules${unless}`],
+  ] as const;
+  for (const [kind, command, title] of steps) {
+    const lines = streams.flatMap((each) =>
+      each[kind].map((name) => `\nflotilla ${command} ${shellCommand`${name} --stream ${each.stream}`}`),
+    );
+    if (lines.length > 0) yield `${title}:${lines.join('')}`;
+  }
 }

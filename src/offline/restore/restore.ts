@@ -36,7 +36,7 @@ import {
 import { checkRestoreOptions } from './restore-options.js';
 import { concludeRestore, planRestore, prepareStream, type RestorePlan, type RestoreReport } from './restore-plan.js';
 import { emptyLog, type RestoreSelection, type SourceLog } from './restore-source.js';
-import { clusterSteps, notesOf, streamSteps } from './restore-steps.js';
+import { clusterSteps, notesOf } from './restore-steps.js';
 import { type RestoredContents, type StreamOutcome, StreamRestore } from './restore-stream.js';
 
 export interface RestoreOptions extends RestoreSelection {
@@ -104,6 +104,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const isSuccessor = options.replace === true;
   if (isSuccessor && (plan.history === undefined || plan.cluster === undefined))
     throw invalidArgument('replace: applies only to restoring a whole cluster from the URL of a continuous backup');
+  if (isSuccessor) warnOfOtherSuccessors(plan);
   const parent = resolve(dataDir);
   const directory = nodePathOf(parent, actor);
   if (await pathExists(directory))
@@ -131,13 +132,22 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
       incarnation: entry.incarnation,
       ...contents,
     }));
-    const nextSteps = [...clusterSteps(plan, { dataDir, actor, directory, isSuccessor }), ...streamSteps(streams)];
+    const nextSteps = [...clusterSteps(plan, { dataDir, actor, directory, isSuccessor, streams })];
     return { directory, clusterId, streams, ...report, nextSteps, ...deprecatedRestoredFields(streams) };
   } catch (error) {
     // If the removal fails, the next restore recreates the contents.
     await disk.remove(path).catch(() => undefined);
     throw error;
   }
+}
+
+function warnOfOtherSuccessors({ history, warnings }: RestorePlan): void {
+  for (const id of history?.successors ?? [])
+    warnings.add(
+      `an earlier restore has already replaced this backup's cluster with ${id}. Each restore creates a separate ` +
+        'cluster, so restore on one machine and start the other nodes on empty directories. Delete the data ' +
+        'directory of the restore that you do not use, and its folder under the backup URL',
+    );
 }
 
 async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions): Promise<NewStream[]> {
