@@ -7,6 +7,8 @@ import { EXIT, printResult, withProgress } from '../io/output.js';
 const TIMEOUT_MS = 12_000;
 const BACKUP_TIMEOUT_MS = 4000;
 const SHOWN_STREAMS = 5;
+/** Appends alone would take 30 years to get here, at a million events a second. */
+const JUMPED_COUNTER = 1e15;
 
 const HELP = `Checks quorums, links, advertised addresses, versions, clocks, fsync latency, disk
 space, file descriptors, certificates, quarantined data, consumer groups, webhooks,
@@ -68,10 +70,14 @@ function backupText({ url, time, lagMs, streams }: BackupStatus): string {
   const lines = streams
     .toSorted((left, right) => (right.lagMs ?? 0) - (left.lagMs ?? 0))
     .slice(0, SHOWN_STREAMS)
-    .map((each) => `  ${each.stream}: ${each.time ? `through event ${each.lastCounter}` : 'not backed up'}\n`);
+    .map((each) => `  ${each.stream}: ${each.time ? positionText(each.lastCounter) : 'not backed up'}\n`);
   if (streams.length > lines.length) lines.push(`  and ${streams.length - lines.length} more; --json lists all\n`);
   const last = `${time?.toISOString() ?? 'none yet'}${url ? ` to ${oneLine(url)}` : ''}`;
   return `Backup: ${last}. A total loss would cost ${cost}.\n${lines.join('')}`;
+}
+
+function positionText(lastCounter: number): string {
+  return `through event ${lastCounter}${lastCounter < JUMPED_COUNTER ? '' : ' (ids jump after a restore or recovery)'}`;
 }
 
 function summaryOf(findings: readonly Finding[]): string {

@@ -136,7 +136,7 @@ test('uploads cover remote streams, and survive restarts and moved replicas', as
     const { stdout } = await cluster.command(cluster.node(2), ['doctor']);
     assert.match(
       stdout,
-      /Backup: \d{4}.* to file:.* would cost no events\.\n {2}default: through event 1000000000000007\n/,
+      /Backup: \d{4}.* to file:.* would cost no events\.\n {2}default: through event 1000000000000007 \(ids jump /,
     );
   })(context);
 });
