@@ -2,7 +2,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { MASK, maskSecrets, oneLine } from '../src/base/index.js';
 import { VERSION } from '../src/node/config/index.js';
 import { findSubcommand, withAliases } from './aliases.js';
-import { type CommandWord, findCommandWord, similarName } from './command-word.js';
+import { backupsHint, type CommandWord, findCommandWord, similarName } from './command-word.js';
 import { addFlagChecks } from './flag-checks.js';
 import { invalidUtf8Problem } from './io/invalid-utf8.js';
 import { COMMON_OPTIONS } from './io/options.js';
@@ -122,8 +122,9 @@ function prepared(command: Command): Command {
         const isUnknown = message.startsWith('error: unknown option');
         // The value of a misspelled option may be a password.
         const shown = isUnknown ? message.replace(/=.*'/s, `=${MASK}'`) : message;
-        const hint = isUnknown ? ` (${fullName(command)} --help lists them)` : '';
-        write(`${oneLine(maskSecrets(shown.trim()))}${hint}\n`);
+        const meant = fullName(command) === 'flotilla backup' ? backupsHint(command.args[0]) : undefined;
+        const hint = meant ?? (isUnknown ? `${fullName(command)} --help lists them` : '');
+        write(`${oneLine(maskSecrets(shown.trim()))}${hint && ` (${hint})`}\n`);
       },
     });
   // Makes the usage line show the command as it is typed.

@@ -68,3 +68,9 @@ export function similarName(word: string, names: readonly string[]): string | un
 export function collect(value: string, before: readonly string[] | undefined): readonly string[] {
   return [...(before ?? []), value];
 }
+
+/** Returns a hint if the directory argument of `backup` is also a subcommand of `backups`. */
+export function backupsHint(word: string | undefined): string | undefined {
+  if (word !== 'list' && word !== 'verify') return undefined;
+  return `run "flotilla backups ${word} URL" to ${word} a continuous backup`;
+}

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError } from 'commander';
 import type {
   BackupAllOptions,
@@ -6,6 +7,7 @@ import type {
   BackupSummary,
   ClusterBackupSummary,
 } from '../../src/offline/index.js';
+import { backupsHint } from '../command-word.js';
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
 import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
 
@@ -31,6 +33,9 @@ export function backupCommand(): Command {
     .option('--json', 'print one JSON object per stream');
   return command.action(async (directory: string) => {
     const settings = new Settings(command);
+    const hint = backupsHint(directory);
+    if (hint !== undefined && !existsSync(directory))
+      warn(`this backs up to the new directory ./${directory}; write it that way to avoid this warning, or ${hint}`);
     if (settings.flag('all')) {
       if (settings.isFlagGiven('stream')) settings.reject('stream', 'cannot be combined with --all');
       process.exitCode = await backUpStreams(directory, settings);
