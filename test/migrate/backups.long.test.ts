@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { backUp, restoreFrom, restoreInto } from '../../src/offline/index.js';
+import { untilUploaded } from '../offline/restore-fixture.js';
+import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { freePort } from '../support/processes/free-ports.js';
+import { callCli } from '../support/processes/in-process-cli.js';
 import { assertStream, expectedOf } from './expected.js';
 import { toArray, Unpacked } from './fixtures.js';
 
@@ -64,3 +67,39 @@ test('a backup of a8c31cb restores into a running cluster, whole or up to an eve
   await fixture.start();
   assert.deepEqual(await Promise.all([whole, part].map(contentsOf)), expected);
 });
+
+/** The nodes of release 0.4.0, each with a backup that it began. */
+const CONTINUED = [
+  ['standalone', 'backup'],
+  ['streams', 'backup-all'],
+  ['tagged', 'backup-tagged'],
+  ['erased', 'backup-erasures'],
+  ['erased', 'backup-purged'],
+  ['imported', 'backup-imported'],
+  ['restored', 'backup-restored'],
+  ['uploading', 'bucket'],
+];
+
+for (const [name, backup] of CONTINUED)
+  test(`the fixture d3fca2f/${name} continues its ${backup}, which then restores whole`, async (context) => {
+    const fixture = new Unpacked(context, `d3fca2f/${name}`);
+    const url = backup === 'bucket' ? fixture.bucketUrl : undefined;
+    const backupDirectory = url ?? join(new Unpacked(context, `d3fca2f/${backup}`).folder, 'backup');
+    const uploads = url ? ['--backup-url', url, '--backup-interval', '200ms'] : [];
+    const node = fixture.addNode(await freePort(), ['--no-webhooks', ...uploads], EmbeddedNode);
+    await fixture.start();
+    const client = fixture.client();
+    const { id: endAt } = await client.produce(EVENT);
+    if (url) await untilUploaded(client, { url });
+    else {
+      const all = backup === 'backup-all' ? ['--all'] : [];
+      const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address]);
+      assert.deepEqual([code, stderr], [0, '']);
+    }
+    const { warnings } = await restoreInto({ client, backupDirectory, sourceStream: 'default', stream: 'copy' });
+    const eventsOf = async (stream: string) =>
+      (await toArray(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
+    assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), []]);
+    const findings = (await client.diagnose()).filter(({ check, stream }) => check === 'backup' && stream !== 'copy');
+    assert.deepEqual(findings, []);
+  });
