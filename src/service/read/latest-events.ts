@@ -87,8 +87,9 @@ export class LatestEvents {
       if (next === undefined) break;
       if (reader.isDue) await reader.next();
       const event = await retryIfOvertaken(stream.group, () => stream.events.get(counter(next), reader, lastBatch));
-      if (event === undefined) await this.refuseGap();
-      else this.hasStarted = true;
+      if (event !== undefined) this.hasStarted = true;
+      // A missing event that has not expired was erased, which is not a gap.
+      else if (next < stream.first.firstCounter) await this.refuseGap();
       if (event === undefined || (condition !== undefined && !(await runSliced(reader, condition(event))))) continue;
       // Copy the data, which may be a view that keeps a whole record in memory.
       events.push({ ...event, data: Buffer.from(event.data) });

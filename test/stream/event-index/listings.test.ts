@@ -105,3 +105,12 @@ test('a page of latest events does not walk the whole history of names that chan
   assert.deepEqual((await readWith(stream, { latest: true, limit: 2 })).counters, [9951, 9952]);
   assert.ok(storage.readRequests <= 2, `${storage.readRequests} reads of the log`);
 });
+
+test('a latest read skips an event that is erased while it runs', async () => {
+  const { stream } = await filled((at) => ({ namespace: `/a/${at}`, data: Buffer.alloc(4000) }), undefined, 600);
+  let parts = 0;
+  const { counters } = await readWith(stream, { latest: true }, [], () => {
+    if (++parts === 2) hide(stream, [599]);
+  });
+  assert.deepEqual([counters.length, ...counters.slice(-2)], [599, 598, 600]);
+});
