@@ -28,7 +28,7 @@ export function rangeFrom({ index, afterCounter }: ReadPosition, { filter }: Rea
  * Resolves a read's bounds within the log committed up to `end`. Event ids used as bounds must belong to this stream,
  * because a position from another history would silently skip or repeat events.
  */
-export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex, reader: Reader): Promise<ReadRange> {
+export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex): Promise<ReadRange> {
   const { filter, sinceMs, untilMs } = plan;
   const start = plan.start === undefined ? firstPosition(stream) : await startPosition(stream, plan.start);
   const stop = plan.end === undefined ? undefined : await endPosition(stream, plan.end);
@@ -51,8 +51,7 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
     const afterCounter = Math.max(range.afterCounter, await lastCounterAt(stream, end));
     return { ...range, first: logIndex(Math.max(range.first, end + 1)), afterCounter };
   }
-  if (plan.last === Number.POSITIVE_INFINITY || plan.latest !== undefined) return range;
-  return await lastOf(stream, range, plan, reader);
+  return range;
 }
 
 /**
@@ -88,7 +87,7 @@ export function isScan({ index }: Stream, plan: ReadPlan, { first, last }: ReadR
 }
 
 /** Narrows a range to its last `plan.last` events. */
-async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
+export async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
   const search = stream.search(range.filter, { backwards: true, limit: plan.last, slices: reader });
   let missing = plan.last;
   let first: number | undefined;

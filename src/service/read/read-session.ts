@@ -1,8 +1,9 @@
-import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
+import { FlotillaError, type LogIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import { IndexNotReady, needsIndex } from '../../stream/index.js';
+import { needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
 import type { SnapshotAccess } from '../derived/snapshot-access.js';
+import { startsDespite, startWaitMs, waitsOnceStarted } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
   type CommittedEnd,
@@ -14,11 +15,17 @@ import {
   removed,
   untilCommitted,
 } from './read-position.js';
-import { rangeFrom, resolveRange } from './read-range.js';
+import { lastOf, rangeFrom, resolveRange } from './read-range.js';
 import type { ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
 import type { ReadTargets } from './read-targets.js';
 import { firstRows, mayBeShort, partOfRows, ShortLoad } from './short-read.js';
 import { type ReadParts, StepwiseRead } from './stepwise-read.js';
+
+/** The events that a read returns. */
+interface Selection {
+  readonly range: ReadRange;
+  readonly latest?: LatestEvents;
+}
 
 /** Executes a read plan: finds its range, reports the start, and sends the events at once or step by step. */
 export class ReadSession {
@@ -35,8 +42,7 @@ export class ReadSession {
   async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
     const { plan, stream, reader, sink } = this.parts;
     reader.patience = 'forward';
-    // The TypeScript client, which asks for rows, retries until its timeout. Other callers wait until theirs.
-    reader.maxWaitMs = plan.rows || plan.tail ? LIMITS.indexRetriedWaitMs : Number.POSITIVE_INFINITY;
+    reader.maxWaitMs = startWaitMs(plan);
     if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
@@ -47,10 +53,11 @@ export class ReadSession {
     if (this.early === undefined && reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
     const found = snapshot?.found;
-    const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index, reader);
-    const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
-    if (!stream.index.isOpen || stream.index.isIncomplete) await this.awaitIndex(range);
-    const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
+    const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index);
+    const bounds = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
+    const isFromStart = plan.start === undefined && found === undefined;
+    const isReady = this.mayBeShort && stream.index.isOpen && !stream.index.isIncomplete;
+    const selection: Selection | undefined = isReady ? { range: bounds } : await this.trySelect(bounds, isFromStart);
     const started: { -readonly [Field in keyof ReadStarted]: ReadStarted[Field] } = {
       kind: 'started',
       incarnation: stream.group.incarnation,
@@ -61,15 +68,16 @@ export class ReadSession {
     if (erasureGeneration !== undefined) started.erasureGeneration = erasureGeneration;
     if (snapshot !== undefined) started.snapshot = snapshot;
     if (targets !== undefined) started.targets = targets;
-    // A read cannot be forwarded after its first response, and a tail has no deadline.
+    // A read cannot be forwarded after its first response.
     reader.patience = plan.tail ? undefined : 'briefly';
+    if (selection === undefined || waitsOnceStarted(this.parts)) reader.maxWaitMs = Number.POSITIVE_INFINITY;
     const sending = sink.send(started);
     if (sending !== undefined) {
       // No budget accounts for the rows, so they must not wait for a slow reader.
       this.early = undefined;
       await sending;
     }
-    if (plan.tail && stream.index.isBuilding) await this.awaitIndex(range);
+    const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
     try {
       // This function must not await the rows itself, because it would retain them while the reader is stalled.
       if (this.mayBeShort) await this.load(range).then((rows) => this.sendRows(range, rows));
@@ -81,14 +89,49 @@ export class ReadSession {
     }
   }
 
-  private async awaitIndex({ first, last }: ReadRange): Promise<void> {
+  /** Returns undefined if the read must start first, and then wait for the index. */
+  private async trySelect(bounds: ReadRange, isFromStart: boolean): Promise<Selection | undefined> {
+    try {
+      await this.awaitIndex(bounds);
+      return await this.select(isFromStart ? this.retainedPart(bounds) : bounds);
+    } catch (error) {
+      if (!startsDespite(error, this.parts)) throw error;
+      this.early = undefined;
+      return undefined;
+    }
+  }
+
+  private async selectAfterBuild(bounds: ReadRange, isFromStart: boolean): Promise<Selection> {
+    const { plan } = this.parts;
+    await this.awaitIndex(bounds);
+    const selection = await this.select(bounds);
+    const { range, latest } = selection;
+    const isOvertaken = !plan.backwards && latest === undefined && this.retainedPart(range) !== range;
+    // The reported start of the stream is outdated, but a new attempt misses nothing that the caller asked for.
+    if (isFromStart && isOvertaken)
+      throw new FlotillaError('NOT_READY', "events expired while the stream's index was being built; try again");
+    return selection;
+  }
+
+  private awaitIndex({ first, last }: ReadRange): Promise<void> | undefined {
     const { plan, stream, reader } = this.parts;
     const { index } = stream;
-    if (index.isShort({ from: first, to: last }) || (plan.latest === undefined && !needsIndex(plan.filter))) return;
-    await index.admit(reader, last)?.catch((error: unknown) => {
-      // A tail that no other node can serve starts anyway, and waits after its first response.
-      if (!(plan.tail && error instanceof IndexNotReady && error.forwardTo === undefined)) throw error;
-    });
+    if ((index.isOpen && !index.isIncomplete) || index.isShort({ from: first, to: last })) return undefined;
+    return plan.latest !== undefined || needsIndex(plan.filter) ? index.admit(reader, last) : undefined;
+  }
+
+  /** Returns the same object unless retention has removed the start of the range. */
+  private retainedPart(range: ReadRange): ReadRange {
+    const { index, afterCounter } = firstPosition(this.parts.stream);
+    if (afterCounter <= range.afterCounter || index < range.first) return range;
+    return { ...range, first: index, afterCounter };
+  }
+
+  /** Applies `latest` and `last`, which search the index. */
+  private async select(range: ReadRange): Promise<Selection> {
+    const { plan, stream, reader } = this.parts;
+    if (plan.latest !== undefined) return { range, latest: await this.latestIn(range, plan.latest.before) };
+    return { range: Number.isFinite(plan.last) && !plan.fromNow ? await lastOf(stream, range, plan, reader) : range };
   }
 
   /** Asks a majority for the end of the stream. That is usually the local end, so a load can start meanwhile. */

@@ -1,75 +1,21 @@
 import assert from 'node:assert/strict';
-import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { RetryState } from '../../../src/client/connection/retry-state.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { EventIndex, IndexFault, Search } from '../../../src/stream/event-index/index.js';
+import * as library from '../../../src/client/index.js';
+import { EventIndex, Search } from '../../../src/stream/event-index/index.js';
 import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/index-waits.js';
 import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
-
-const ORDERS = 60;
-const PROGRESS = /index .*is being built \(\d+% done, \d+ events/;
-const SMALL_LIMITS = {
-  indexSmallBytes: 256,
-  indexWaitRecords: 20,
-  indexScanRecords: 8,
-  indexWaitMs: 100,
-  indexThrottleMs: 0,
-  leaderReturnMs: 0,
-  leaderReturnCheckMs: 20,
-};
-
-/** Lets a build add its first records, and holds it until its node is released. */
-function holdBuilds(context: TestContext, cluster: Cluster) {
-  const before = { ...LIMITS };
-  Object.assign(LIMITS, SMALL_LIMITS);
-  const held = new Map<number, 'first' | 'held' | 'failing'>();
-  context.after(() => {
-    Object.assign(LIMITS, before);
-    held.clear();
-  });
-  const { extend } = EventIndex.prototype;
-  context.mock.method(EventIndex.prototype, 'extend', async function (this: EventIndex, tree: unknown) {
-    const { self, state } = this.log;
-    if (state.appliedIndex >= ORDERS) {
-      await until('the build is released', () => held.get(self) !== 'held');
-      if (held.get(self) === 'failing') throw new IndexFault('unavailable', 'the disk is nearly full');
-      if (held.has(self)) held.set(self, 'held');
-    }
-    await extend.call(this, tree);
-  });
-  return {
-    async restartWithoutIndex(nodes: readonly ClusterNode[]): Promise<void> {
-      await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
-      for (const node of nodes) {
-        for (const group of node.storedGroups())
-          rmSync(join(cluster.dataDir, `node-${node.actor}/groups/${group}/index`), { recursive: true, force: true });
-        held.set(node.actor, 'first');
-      }
-      await cluster.start();
-      for (const node of nodes) await until('the build is reported', () => isBuilding(node));
-    },
-    hold: ({ actor }: ClusterNode) => held.set(actor, 'held'),
-    release: ({ actor }: ClusterNode) => held.delete(actor),
-    fail: ({ actor }: ClusterNode) => held.set(actor, 'failing'),
-  };
-}
-
-async function isBuilding(node: ClusterNode): Promise<boolean> {
-  return PROGRESS.test((await node.http('/readyz'))?.text ?? '');
-}
+import { checkReadersOutlastBuild, fill, holdBuilds, isBuilding, ORDERS, PROGRESS } from './held-builds.js';
 
 async function readOverHttp({ port }: ClusterNode): Promise<string> {
   return (await fetch(`http://127.0.0.1:${port + 1000}/v1/streams/default/events?glob=/orders/50/**`)).text();
-}
-
-async function fill(client: FlotillaClient): Promise<void> {
-  for (let order = 0; order < ORDERS; order++) await client.produce({ namespace: `/orders/${order}/placed` });
 }
 
 /** Returns the number of events that the command saw. */
@@ -90,6 +36,8 @@ test(
     await fill(cluster.client());
     await builds.restartWithoutIndex([node]);
     const client = cluster.client();
+    // The load of a command is local, unless it is the client's first read.
+    await toArray(client.read({ limit: 1 }));
     const tail = client.read({ glob: '/orders/50/**', tail: true })[Symbol.asyncIterator]();
     const tailed = tail.next();
     const read = readOverHttp(node);
@@ -245,6 +193,7 @@ test(
     await builds.restartWithoutIndex([node]);
     Object.assign(LIMITS, { indexWaitMs: Number.POSITIVE_INFINITY });
     const client = cluster.client({ timeoutMs: 3000 });
+    await toArray(client.read({ limit: 1 }));
     const rejection = { code: 'NOT_READY', message: PROGRESS, uncertain: false };
     await Promise.all([
       assert.rejects(command(client, 50), rejection),
@@ -269,5 +218,30 @@ test(
     await client.append(Array.from({ length: 200 }, (_, order) => ({ namespace: `/orders/${order}/placed` })));
     assert.equal(await command(client, 50), 1);
     assert.equal(started.mock.callCount(), 0);
+  }),
+);
+
+test(
+  'reads, tails, projections and workers wait for a build that outlasts their timeout',
+  withEmbeddedCluster({ nodes: 1 }, (cluster, context) => checkReadersOutlastBuild(context, cluster, library)),
+);
+
+test(
+  'a read without a start begins with the events that are still retained after a build',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
+    const [builds, node] = [holdBuilds(context, cluster), cluster.node(1)];
+    await fill(cluster.client());
+    await builds.restartWithoutIndex([node]);
+    const [client, onStarted] = [cluster.client(), context.mock.fn()];
+    const overHttp = readOverHttp(node);
+    const tailed = toArray(client.read({ glob: '/orders/50/**', tail: true, limit: 1, onStarted }));
+    const read = toArray(client.read({ glob: '/orders/50/**' }));
+    await until('the tail has started', () => onStarted.mock.callCount() > 0);
+    const { firstId } = await client.stream();
+    await client.setStream({ maxEvents: 40 });
+    await until('events have expired', async () => (await client.stream()).firstId !== firstId);
+    builds.release(node);
+    for (const [event] of await Promise.all([tailed, read])) assert.equal(event.namespace, '/orders/50/placed');
+    assert.match(await overHttp, /50\/placed/);
   }),
 );
