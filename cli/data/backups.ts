@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import type { BackupHistory, HistoryStream } from '../../src/offline/index.js';
 import { environmentCommand, Settings } from '../io/options.js';
-import { alignedLines, EXIT, note, printResult, sizeText, withProgress } from '../io/output.js';
+import { alignedLines, EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
 import { eventsText, nonEmpty } from './backup.js';
 import { withAge } from './restore-report.js';
 import { checkingText, INTACT_HINT, warnOfGaps } from './restore-verify.js';
@@ -59,6 +59,8 @@ export async function verifyBucket(url: string, settings: Settings): Promise<num
   );
   const { streams, missingStreams, damages } = history;
   for (const stream of streams) warnOfGaps(stream);
+  for (const { stream, confirmed, deletedAt } of streams)
+    if (!confirmed && deletedAt !== null) warn(`stream ${stream} was deleted before its last events were backed up`);
   const isStale = streams.length === 0 || missingStreams.length > 0 || streams.some(isBehind);
   const verdict = damages.length > 0 ? 'corrupt' : isStale ? 'incomplete' : 'valid';
   const ok = verdict === 'valid';
@@ -91,7 +93,8 @@ function historyText(history: BackupHistory): string {
 }
 
 function rowOf(stream: HistoryStream): string[] {
-  const state = stream.deletedAt === null ? '' : `deleted by ${stream.deletedAt}`;
+  const state =
+    stream.deletedAt === null ? '' : `${stream.confirmed ? '' : 'incomplete, '}deleted by ${stream.deletedAt}`;
   return [
     stream.stream,
     eventsText(stream),

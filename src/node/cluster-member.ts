@@ -53,6 +53,8 @@ export interface ClusterMemberOptions
   > {
   readonly self: Member;
   readonly founded: Founded;
+  /** @internal The number of nodes that a restored cluster should reach, or 0. */
+  readonly restoredNodes?: number;
   readonly versions: SupportedVersions;
   /** Keeps reporting the cluster's members to starting nodes. */
   readonly formation: Formation;
@@ -214,13 +216,18 @@ export class ClusterMember {
     return [`no leader is known for these streams: ${named.join(', ')}${more}`];
   }
 
+  /** @internal Whether the cluster was restored, and some of its nodes have yet to join. */
+  get awaitsNodes(): boolean {
+    return this.members.length < (this.options.restoredNodes ?? 0);
+  }
+
   /**
    * Warns that a single-member cluster ignores `--peer-addr`. No member is missing, so nothing else would report it.
    */
   get ignoredPeers(): string[] {
     const { config, founded } = this.options;
     const { peerAddresses } = config;
-    if (peerAddresses.length === 0 || this.members.length > 1) return [];
+    if (peerAddresses.length === 0 || this.members.length > 1 || this.awaitsNodes) return [];
     return [
       `--peer-addr ${peerAddresses.join(', ')} is ignored: this node is the only member of cluster ` +
         `${founded.clusterId} (for example, after a restore) and cannot join another; nodes with empty ` +

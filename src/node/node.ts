@@ -5,12 +5,15 @@ import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, type Service, transferAndWait } from '../service/index.js';
 import { processBudget } from '../storage/index.js';
+import { readRestoreNotes } from '../storage/directory/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
 import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../wire/index.js';
 import { ApiServers, type NodeBackend } from './api-servers.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
+import { checkCopyAtStart } from './diagnostics/copy-checks.js';
+import { DirectoryOrigin } from './directory-origin.js';
 import { createInitialAdmin } from './initial-admin.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
@@ -264,9 +267,11 @@ export class FlotillaNode implements NodeBackend {
       const founded = known ?? (await formation.form(signal));
       if (this.phase !== 'forming') return;
       await joinCluster(parts, self, founded);
+      await new DirectoryOrigin(parts.directory).claim();
+      const restoredNodes = Number((await readRestoreNotes(parts.directory)).nodes ?? 0);
       if (this.phase !== 'forming') return;
       const onFatal = (error: unknown): void => this.fail(error);
-      const member = new ClusterMember({ ...parts, self, founded, versions, formation, onFatal });
+      const member = new ClusterMember({ ...parts, self, founded, restoredNodes, versions, formation, onFatal });
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
@@ -300,6 +305,16 @@ export class FlotillaNode implements NodeBackend {
     this.parts.logging
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
+    // A failing disk is reported elsewhere, and `doctor` repeats both checks.
+    await Promise.allSettled([this.backup?.checkAtStart(), this.warnIfCopied(member, isServing)]);
+  }
+
+  private async warnIfCopied(member: ClusterMember, isServing: () => boolean): Promise<void> {
+    const { logging, environment } = this.parts;
+    for (const { evidence } of await checkCopyAtStart(this.parts, member, isServing)) {
+      logging.logger('node').warn({}, evidence);
+      environment.warn?.(evidence);
+    }
   }
 
   private consoleUrl(): string | undefined {

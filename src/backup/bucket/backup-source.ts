@@ -1,3 +1,4 @@
+import type { DeletedBacklog } from '../../machine/cluster/index.js';
 import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../wire/index.js';
 
 export interface TimedCatalogue {
@@ -20,6 +21,9 @@ export type SourcePart =
 export interface BackupSource {
   /** Oldest first. The last one is current, and the others are versions that an outage kept from being uploaded. */
   readonly catalogues: readonly TimedCatalogue[];
+  /** By incarnation, the index up to which the cluster has recorded uploads to this history. */
+  readonly recorded?: ReadonlyMap<string, number>;
+  readonly deleted?: readonly DeletedBacklog[];
   /** Whether the stream is known to have nothing to upload after this index. This lets idle streams stay quiescent. */
   isUnchanged?(stream: CopiedStream, index: number): boolean;
   /**

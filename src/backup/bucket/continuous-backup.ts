@@ -16,6 +16,8 @@ import {
   siblingsOf,
 } from './lineage.js';
 import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.js';
+import { missedUploads } from './succession.js';
+import { UnrelatedHistories } from './unrelated-histories.js';
 
 export interface ContinuousBackupOptions extends Bucket {
   readonly clusterId: string;
@@ -32,6 +34,13 @@ export interface BackupStatus {
   readonly streams: readonly StreamStatus[];
   /** Each is a sentence with a remedy. */
   readonly problems: readonly string[];
+}
+
+/** A state that may be intended. */
+export interface BackupWarning {
+  /** Identifies it across restarts. It is valid in a file name. */
+  readonly key: string;
+  readonly message: string;
 }
 
 interface StreamStatus {
@@ -57,6 +66,7 @@ interface Ancestor {
 
 /** A purge waits for this share of its delay beyond it, so that routine erasures share the rewriting. */
 const PURGE_SLACK = 1 / 48;
+const NAMED_STREAMS = 5;
 const REPORTED_DAMAGES = 3;
 
 /** Keeps a cluster's history in a bucket up to date (ADR 42). It has no timers. */
@@ -73,21 +83,35 @@ export class ContinuousBackup {
   private siblings: readonly string[] = [];
   /** The histories that replace this one, although its cluster is running. */
   private replacements: readonly string[] = [];
+  private readonly unrelated: UnrelatedHistories;
   private surveyedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ContinuousBackupOptions) {
     const { clusterId, branch, keepMs, purgeDelayMs, utcMs } = options;
     this.options = { graceMs: Math.min(LIMITS.backupGraceMs, purgeDelayMs / 4, keepMs / 4), ...options };
     this.id = branch === undefined ? clusterId : `${clusterId}-${branch}`;
+    this.unrelated = new UnrelatedHistories(options);
     this.writer = new HistoryWriter(options, this.id, utcMs);
     this.maintenance = new Maintenance(this.options, this.id);
   }
 
-  /** Rejects if the bucket, the credentials or the key are wrong. It writes nothing. */
-  async check(): Promise<void> {
+  /**
+   * Rejects if the credentials or the key are wrong, or the bucket lacks what the cluster has `recorded`. Returns
+   * whether the history exists. It writes nothing, and must not overlap with `upload`.
+   */
+  async check(recorded: ReadonlyMap<string, number> = new Map()): Promise<boolean> {
+    this.surveyedMs = Number.NEGATIVE_INFINITY;
+    await this.writer.check(recorded);
+    return this.writer.view.origin !== undefined;
+  }
+
+  /** Rejects if the bucket refuses an upload. */
+  async checkWriting(): Promise<void> {
     const objects = new HistoryObjects(this.options, this.id);
-    const origin = (await objects.list('log')).find(({ kind }) => kind === 'history');
-    if (origin !== undefined) await objects.get(origin.name);
+    const probe = objects.newName('single', 0, this.options.utcMs());
+    await objects.put(probe, {});
+    // A bucket may lock young objects. No manifest refers to this one, so a sweep deletes it later.
+    await objects.delete(probe.name).catch(() => undefined);
   }
 
   /** Runs one round. Rejects if the bucket fails. Calls must not overlap. */
@@ -138,6 +162,25 @@ export class ContinuousBackup {
     return { history: this.id, uploadedMs: state.uploadedMs, streams, problems: this.problems() };
   }
 
+  get warnings(): BackupWarning[] {
+    const warnings = this.unrelated.ids.map((id) => ({
+      key: id,
+      message:
+        `${this.urlOf(id)} holds the backup of another cluster, which this one does not replace. If this cluster ` +
+        'has lost its data, stop it and run "flotilla restore --replace". Otherwise, give each cluster a separate ' +
+        '--backup-url, or delete that folder if none needs it',
+    }));
+    const [parent] = this.ancestors;
+    const missed = parent === undefined ? [] : missedUploads(parent.view, this.writer.view);
+    if (parent === undefined || missed.length === 0) return warnings;
+    const more = missed.length > NAMED_STREAMS ? ` and ${missed.length - NAMED_STREAMS} more` : '';
+    const message =
+      'this cluster lacks events that the replaced one uploaded after the restore, in these streams: ' +
+      `${missed.slice(0, NAMED_STREAMS).join(', ')}${more}. To get them before they expire, stop the replaced ` +
+      `cluster and run "flotilla restore --history ${parent.id}"`;
+    return [{ key: `uploads-${parent.id}`, message }, ...warnings];
+  }
+
   private statusOf(stream: StreamState, hasRelatives: boolean): StreamStatus {
     const { view, completeMs } = this.writer;
     const { name, incarnation, runs, forks, erasures, blanks, blanksThrough, lastStartBlank } = stream;
@@ -166,6 +209,12 @@ export class ContinuousBackup {
     const problems = damages
       .slice(0, REPORTED_DAMAGES)
       .map((damage) => `${damage}. Put back a copy of the object, or start a new backup with another --backup-url`);
+    if (view.restart !== undefined)
+      problems.push(
+        `the backup that this cluster had uploaded to ${this.urlOf(this.id)} was gone, so it started a new one, ` +
+          'without the earlier restore points. Check that the directory is mounted, or that AWS_ENDPOINT_URL is ' +
+          `right. If the new backup is where it belongs, delete ${this.urlOf(this.id)}${view.restart}`,
+      );
     for (const id of this.siblings)
       problems.push(
         view.origin?.divergedFrom.includes(id)
@@ -229,6 +278,8 @@ export class ContinuousBackup {
     this.ancestors = [...found.values()];
     const others = all.filter((each) => each !== this.id && !found.has(each));
     this.replacements = await replacementsOf(options.store, this.id, others);
+    const reported = [...this.siblings, ...this.replacements, this.unreadableAncestor];
+    await this.unrelated.update(others.filter((each) => !reported.includes(each)));
     this.surveyedMs = nowMs;
   }
 }

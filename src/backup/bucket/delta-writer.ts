@@ -61,7 +61,7 @@ export class DeltaWriter {
     });
   }
 
-  finish(rest: Pick<Delta, 'round' | 'erasures'>): Promise<void> {
+  finish(rest: Pick<Delta, 'round' | 'erasures' | 'deleted'>): Promise<void> {
     return this.run(() => this.write(rest));
   }
 

@@ -1,3 +1,4 @@
+import type { DeletedBacklog } from '../../machine/cluster/index.js';
 import { type CounterRange, type RecurringErasure, withLinkExtent, without } from '../../machine/stream/index.js';
 import { isSamePosition } from '../../wire/index.js';
 import { type CheckpointNotes, type ChunkNotes, unexplainedBlanks } from '../model/chunk-builder.js';
@@ -13,6 +14,9 @@ import {
   tailOfStream,
 } from './history-state.js';
 import { type ObjectName, stemOf } from './object-names.js';
+
+/** Successive writers' clocks can differ slightly without being wrong. */
+const CLOCK_RESET_MS = 60_000;
 
 /** Without `object`, it is a part of the delta's own body. */
 export type DeltaExtent = Omit<Extent, 'object'> & { readonly object?: string };
@@ -45,6 +49,8 @@ export interface Delta {
     ranges: readonly CounterRange[];
     recurring?: RecurringErasure;
   }[];
+  /** The deleted streams whose end the backup lacks. */
+  readonly deleted?: readonly DeletedBacklog[];
   /** Present in the last delta of a round. */
   readonly round?: RoundReport;
 }
@@ -86,12 +92,16 @@ export async function applyDelta(
     if (stream !== undefined)
       streams.set(incarnation, { ...stream, erasures: [...stream.erasures, { uploadedMs: stamp, ...erasure }] });
   }
+  for (const backlog of delta?.deleted ?? []) {
+    const stream = streams.get(backlog.incarnation);
+    if (stream !== undefined) streams.set(backlog.incarnation, withBacklog(stream, backlog));
+  }
   let state: HistoryState = {
     ...before,
     sequence: Math.max(before.sequence, number),
     streams: [...streams.values()],
     lost: lost.filter((each) => !round?.repaired.includes(each)),
-    ...(erasures.length === 0 && { uploadedMs: Math.max(before.uploadedMs ?? 0, stamp) }),
+    ...(erasures.length === 0 && timesAfter(before, source)),
   };
   for (const catalogue of catalogues) state = withCatalogue(state, catalogue, name);
   const withTime = (each: string) => [each, completeMsOf(state, each) ?? null] as const;
@@ -104,6 +114,22 @@ export async function applyDelta(
   const behind = [...round.behind, ...ignored].map(withTime);
   const isSeeded = state.isSeeded || behind.every(([, completeMs]) => completeMs !== null);
   return { ...state, roundMs: round.startedMs, behind: Object.fromEntries(behind), isSeeded };
+}
+
+function timesAfter(before: HistoryState, { number, stamp }: ObjectName): Partial<HistoryState> {
+  const { sequence, uploadedMs = 0, earliestMs = 0, clockReset } = before;
+  // Release 0.4.0 took `earliestMs` from the clock, even if nothing was uploaded at that time.
+  const fromMs = clockReset === undefined ? Math.max(uploadedMs, earliestMs) : uploadedMs;
+  if (number <= sequence || fromMs - stamp < CLOCK_RESET_MS) return { uploadedMs: Math.max(uploadedMs, stamp) };
+  return { uploadedMs: stamp, clockReset: { fromMs, toMs: stamp } };
+}
+
+/** Returns the same object if the stream lacks nothing, or already shows what it lacks. */
+export function withBacklog(stream: StreamState, { lastCounter, erasureIndex }: DeletedBacklog): StreamState {
+  const { index, nextCounter } = tailOfStream(stream);
+  const marked = lastCounter < nextCounter || stream.isTruncated ? stream : { ...stream, isTruncated: true };
+  if (erasureIndex <= index || stream.runs.every(({ lacksErasures }) => lacksErasures)) return marked;
+  return { ...marked, runs: stream.runs.map((run) => ({ ...run, lacksErasures: true })) };
 }
 
 function withCatalogue(state: HistoryState, catalogue: DeltaCatalogue, object: string): HistoryState {

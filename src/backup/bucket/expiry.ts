@@ -2,7 +2,14 @@ import type { Work } from '../../base/index.js';
 import { StreamMachine, without } from '../../machine/stream/index.js';
 import { decodeMembership, encodeCheckpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
 import type { Generation } from './generation.js';
-import { type Chunk, chunkAfter, type HistoryState, type Run, type StreamState } from './history-state.js';
+import {
+  type Chunk,
+  chunkAfter,
+  earliestMsOf,
+  type HistoryState,
+  type Run,
+  type StreamState,
+} from './history-state.js';
 
 /** Each expiry writes a checkpoint, so a stream expires only this many times within the period that is kept. */
 const STEPS = 32;
@@ -35,7 +42,17 @@ export async function expired(generation: Generation, state: HistoryState, cutof
     if ((endMsOf(stream, listed) ?? cutoffMs) < cutoffMs) continue;
     streams.push((await generation.attempt(expiredStream(generation, stream, cutoffMs))) ?? stream);
   }
-  const earliestMs = Math.max(state.earliestMs ?? 0, cutoffMs);
+  // The cutoff itself would be in the future if the clock is ahead.
+  const earliestMs = [
+    ...state.catalogues.slice(1).map(({ takenMs }) => takenMs),
+    ...state.streams.flatMap((each) => [
+      endMsOf(each, listed) ?? 0,
+      ...each.begins.map(({ uploadedMs }) => uploadedMs),
+    ]),
+  ].reduce(
+    (last, timeMs) => (timeMs < cutoffMs ? Math.max(last, timeMs) : last),
+    earliestMsOf(state, generation.utcMs()) ?? 0,
+  );
   return { ...state, streams, catalogues: state.catalogues.slice(outdated), earliestMs };
 }
 

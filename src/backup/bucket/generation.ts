@@ -10,7 +10,7 @@ export class Generation {
   readonly number: number;
   /** The corruption that kept a step from being done. */
   readonly damages = new Set<string>();
-  private readonly utcMs: () => number;
+  readonly utcMs: () => number;
   private shared: { readonly name: ObjectName; readonly body: Uint8Array[]; bytes: number } | undefined;
 
   constructor(objects: HistoryObjects, number: number, utcMs: () => number) {

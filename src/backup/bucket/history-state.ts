@@ -27,7 +27,7 @@ export interface Run {
   readonly begin: LogTail;
   readonly checkpoint: Extent;
   readonly chunks: readonly Chunk[];
-  /** Whether an erasure record was lost in a later gap. */
+  /** Whether an erasure record was lost in a later gap, or with its deleted stream. */
   readonly lacksErasures: boolean;
 }
 
@@ -54,6 +54,8 @@ export interface StreamState {
   readonly forks: Ancestry['forks'];
   readonly uploadedMs: number;
   readonly deletedMs?: number;
+  /** Whether it was deleted before its last events were uploaded. */
+  readonly isTruncated?: boolean;
   /** When retention moved the start of the log, oldest first. */
   readonly begins: readonly (LogBegin & { readonly uploadedMs: number })[];
   /** The erasures whose events may still be in some object. */
@@ -96,6 +98,8 @@ export interface HistoryState {
   readonly isSeeded: boolean;
   /** Expiry has removed data that a restore to an earlier time needs. */
   readonly earliestMs?: number;
+  /** The last time that the writer's clock went back. */
+  readonly clockReset?: { readonly fromMs: number; readonly toMs: number };
   /** The missing or corrupt deltas whose records no writer has uploaded again. */
   readonly lost: readonly string[];
 }
@@ -152,6 +156,18 @@ export function extentsOf({ streams, catalogues }: HistoryState): Extent[] {
 /** The time before which all of a stream's committed records are in the backup. */
 export function completeMsOf({ behind, roundMs }: HistoryState, incarnation: string): number | undefined {
   return incarnation in behind ? (behind[incarnation] ?? undefined) : roundMs;
+}
+
+/** A time in the future comes from a clock that was ahead. The true time was before that clock was reset. */
+export function correctedMs({ clockReset }: HistoryState, timeMs: number, nowMs: number): number {
+  return clockReset !== undefined && timeMs > nowMs && timeMs <= clockReset.fromMs ? clockReset.toMs : timeMs;
+}
+
+/** The earliest restore point. Expiry never removes the state of the last round, whatever the clock showed. */
+export function earliestMsOf(state: HistoryState, nowMs: number): number | undefined {
+  const { earliestMs, roundMs = nowMs } = state;
+  if (earliestMs === undefined || earliestMs <= nowMs) return earliestMs;
+  return Math.min(correctedMs(state, earliestMs, nowMs), roundMs, nowMs);
 }
 
 /** Returns the rest of a chunk after its first records. */

@@ -2,11 +2,13 @@ import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
 import { applyDelta, type Delta } from './deltas.js';
 import type { HistoryObjects } from './history-objects.js';
 import { EMPTY_STATE, type Manifest, type Origin } from './history-state.js';
-import type { ObjectName } from './object-names.js';
+import { type ObjectName, restartOf } from './object-names.js';
 
 /** A history as one listing showed it: the newest manifest, and the deltas that it has not absorbed. */
 export interface HistoryView extends Manifest {
   readonly origin: (Origin & { readonly createdMs: number }) | undefined;
+  /** The object which shows that the history was lost and started again. An unmarked origin disproves that. */
+  readonly restart?: string | undefined;
   /** All listed manifests, oldest first. */
   readonly manifests: readonly ObjectName[];
   /** The manifests that were skipped because they are corrupt. */
@@ -54,14 +56,15 @@ async function viewOfListing(
     const names = new Set(absorbed);
     return listing.filter(({ kind, name }) => kind === 'delta' && !names.has(name));
   };
-  const origin = origins.length === 0 ? undefined : (known.origin ?? (await readOrigin(objects, origins)));
+  const cached = known.restart === undefined ? known.origin : undefined;
+  const origin = origins.length === 0 ? undefined : (cached ?? (await readOrigin(objects, origins)));
   const expected = unabsorbed(known);
   const continues =
     known.manifests.at(-1)?.name === manifests.at(-1)?.name &&
     known.deltas.every(({ name }, at) => name === expected[at]?.name);
   const base = continues ? known : await readNewest(objects, manifests);
   const listed = new Set(listing.map(({ name }) => name));
-  let view: HistoryView = { ...base, origin, manifests };
+  let view: HistoryView = { ...base, origin, restart: restartIn(listing), manifests };
   for (const name of unabsorbed(base).slice(base.deltas.length)) {
     if (view.deltaBytes >= maxDeltaBytes) break;
     try {
@@ -73,6 +76,11 @@ async function viewOfListing(
     }
   }
   return { ...view, absorbed: view.absorbed.filter((name) => listed.has(name)) };
+}
+
+function restartIn(listing: readonly ObjectName[]): string | undefined {
+  const marks = listing.filter(({ kind }) => kind === 'history').map((origin) => restartOf(origin).name);
+  return marks.every((mark) => listing.some(({ name }) => name === mark)) ? marks[0] : undefined;
 }
 
 export async function withDelta(

@@ -10,11 +10,12 @@ import {
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
 import type { BackupSource, TimedCatalogue } from './backup-source.js';
 import { DeltaWriter, type NewPiece } from './delta-writer.js';
-import type { RoundReport } from './deltas.js';
+import { type RoundReport, withBacklog } from './deltas.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
 import { byIncarnation, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
 import { EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
 import { historyIdsIn, siblingsOf } from './lineage.js';
+import { type ObjectName, restartOf } from './object-names.js';
 
 export type UploadResult =
   | {
@@ -83,6 +84,25 @@ export class HistoryWriter {
     return { kind: 'uploaded', hasMore, failures };
   }
 
+  /** Lists the bucket, and rejects if it lacks a recorded upload. Calls must not overlap with `upload`. */
+  async check(recorded: ReadonlyMap<string, number>): Promise<void> {
+    this.quietMs = Number.NEGATIVE_INFINITY;
+    const objects = new HistoryObjects(this.bucket, this.id);
+    const view = await loadView(objects, this.view);
+    const stored = byIncarnation(view.state);
+    const isMissing = ([incarnation, index]: [string, number]): boolean => {
+      const stream = stored.get(incarnation);
+      return stream === undefined || tailOfStream(stream).index < index;
+    };
+    if ([...recorded].some(isMissing))
+      throw new FlotillaError(
+        'BACKUP_UNAVAILABLE',
+        `${objects.urlOf('')} lacks records that the cluster has uploaded. Check that all nodes reach the same ` +
+          'bucket or mounted directory, and that nothing else deletes objects',
+      );
+    if (view.origin !== undefined) this.view = view;
+  }
+
   /** Takes over the view that maintenance made of `base`. If a round has intervened, the next one reads it instead. */
   adopt(view: HistoryView, base: HistoryView): void {
     if (this.view === base) this.view = view;
@@ -115,7 +135,7 @@ export class HistoryWriter {
     startedMs: number,
   ): Promise<string | undefined> {
     const objects = new HistoryObjects(this.bucket, this.id);
-    const view = await this.open(objects);
+    const view = await this.open(objects, (source.recorded?.size ?? 0) > 0);
     this.view = view;
     const { state } = view;
     if (this.hasOtherCatalogue(current)) return '';
@@ -143,23 +163,43 @@ export class HistoryWriter {
     const report = reportOf(state, [...listed], outcomes, startedMs);
     const { behind, repaired } = report;
     const isSame = behind.length === Object.keys(state.behind).length && behind.every((each) => each in state.behind);
-    if (deltas.isUsed || repaired.length > 0 || !isSame) {
-      await deltas.finish({ round: report });
+    const deleted = (source.deleted ?? []).filter((backlog) => {
+      const stream = stored.get(backlog.incarnation);
+      return stream !== undefined && !listed.has(stream.incarnation) && withBacklog(stream, backlog) !== stream;
+    });
+    if (deltas.isUsed || deleted.length > 0 || repaired.length > 0 || !isSame) {
+      await deltas.finish({ round: report, ...(deleted.length > 0 && { deleted }) });
       this.view = deltas.view;
     } else this.quietMs = startedMs;
     this.outcomes = outcomes;
     return undefined;
   }
 
-  private async open(objects: HistoryObjects): Promise<HistoryView> {
+  /**
+   * A lost history is uploaded again, because the cluster would otherwise have no backup. The mark of that is stored
+   * with it, so it outlasts restarts and disappears if the right directory is mounted again.
+   */
+  private async open(objects: HistoryObjects, hasUploaded: boolean): Promise<HistoryView> {
     const view = await loadView(objects, this.view);
-    if (view.origin !== undefined) return view;
+    if (!hasUploaded || view.manifests.length + view.deltas.length > 0)
+      return view.origin === undefined ? { ...view, origin: (await this.putOrigin(objects)).origin } : view;
+    const listing = await objects.list('log');
+    if (!listing.some(({ kind }) => kind === 'manifest' || kind === 'delta')) {
+      const origins = listing.filter(({ kind }) => kind === 'history');
+      if (origins.length === 0) origins.push((await this.putOrigin(objects)).name);
+      for (const origin of origins) await objects.put(restartOf(origin), {});
+    }
+    return await loadView(objects);
+  }
+
+  private async putOrigin(objects: HistoryObjects): Promise<{ name: ObjectName; origin: HistoryView['origin'] }> {
     const origin = this.view.origin ?? {
       createdMs: this.utcMs(),
       divergedFrom: siblingsOf(this.id, await historyIdsIn(this.bucket.store)),
     };
-    await objects.put(objects.newName('history', 0, origin.createdMs), origin);
-    return { ...view, origin };
+    const name = objects.newName('history', 0, origin.createdMs);
+    await objects.put(name, origin);
+    return { name, origin };
   }
 
   /** A newer catalogue may be the next leader's. It is not if a copy that was confirmed later is still older. */

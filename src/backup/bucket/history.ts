@@ -15,6 +15,8 @@ import type { HistoryObjects } from './history-objects.js';
 import { HistoryReader } from './history-reader.js';
 import {
   completeMsOf,
+  correctedMs,
+  earliestMsOf,
   gapsOfStream,
   type HistoryState,
   type Run,
@@ -50,7 +52,7 @@ export interface BackedUpStream {
   readonly uploadedMs: number;
   /** All records that were committed by this time are in the backup. It does not advance while the cluster is idle. */
   readonly completeMs: number | undefined;
-  /** Whether the last round did not reach the stream's end. */
+  /** Whether the last round did not reach the stream's end, or it was deleted before one did. */
   readonly isStale: boolean;
   readonly deletedMs: number | undefined;
   readonly ancestry: Ancestry;
@@ -144,7 +146,7 @@ export class History {
       clusterId: clusterOfHistory(id),
       createdMs: origin?.createdMs ?? 0,
       uploadedMs: state.uploadedMs,
-      earliestMs: state.earliestMs,
+      earliestMs: earliestMsOf(state, Date.now()),
       replaces: origin?.replaces,
       replacedBy: successors.filter((each) => each.view.origin?.replaces === id).map((each) => each.objects.id),
       isBranch: id !== clusterOfHistory(id),
@@ -158,7 +160,9 @@ export class History {
   /** Returns the streams and accounts at a time, or the oldest ones if the backup began later. */
   async contentsAt(throughMs = Number.POSITIVE_INFINITY): Promise<HistoryContents> {
     const { catalogues } = this.state;
-    const at = catalogues.findLastIndex(({ takenMs }, position) => position === 0 || takenMs <= throughMs);
+    const at = catalogues.findLastIndex(
+      ({ takenMs }, position) => position === 0 || correctedMs(this.state, takenMs, Date.now()) <= throughMs,
+    );
     const [stored, next] = [catalogues[at], catalogues[at + 1]];
     if (stored === undefined) {
       const why = this.damages[0] ?? 'nothing was uploaded yet, or it has expired';
@@ -220,7 +224,7 @@ export class History {
       incarnation,
       uploadedMs,
       completeMs: deletedMs === undefined ? completeMsOf(this.state, incarnation) : undefined,
-      isStale: incarnation in this.state.behind,
+      isStale: deletedMs === undefined ? incarnation in this.state.behind : stream.isTruncated === true,
       deletedMs,
       ancestry: new Ancestry(stream.forks),
       runs: stream.runs.map((run) => this.runOf(stream, run)),

@@ -4,6 +4,7 @@
  *     log/delta-SEQUENCE-TIME-RANDOM                 the new records of one round, for all streams
  *     log/history-0-TIME-RANDOM                      the history's origin
  *     log/manifest-GENERATION-TIME-RANDOM            the state after some deltas
+ *     log/restart-0-TIME-RANDOM                      shows that the origin of this name replaces a lost backup
  *     data/upload-INDEX-CATALOGUE-RANDOM-INCARNATION a chunk that is too large for its delta
  *     data/single-GENERATION-TIME-RANDOM             one chunk, checkpoint or catalogue
  *     data/shared-GENERATION-TIME-RANDOM             small chunks and checkpoints of many streams
@@ -11,7 +12,15 @@
  * Manifests sort after deltas. If a paged listing misses a delta because it was merged and deleted meanwhile, it
  * therefore includes the manifest that has the delta's records.
  */
-const FOLDERS = { delta: 'log', history: 'log', manifest: 'log', upload: 'data', single: 'data', shared: 'data' };
+const FOLDERS = {
+  delta: 'log',
+  history: 'log',
+  manifest: 'log',
+  restart: 'log',
+  upload: 'data',
+  single: 'data',
+  shared: 'data',
+};
 
 export type ObjectKind = keyof typeof FOLDERS;
 
@@ -26,7 +35,8 @@ export interface ObjectName {
   readonly incarnation: string;
 }
 
-const NAME = /^(?:log|data)\/(delta|history|manifest|upload|single|shared)-(\d{16})-(\d+)-[0-9a-f]{16}(?:-(\w+))?$/;
+const NAME =
+  /^(?:log|data)\/(delta|history|manifest|restart|upload|single|shared)-(\d{16})-(\d+)-[0-9a-f]{16}(?:-(\w+))?$/;
 
 /** The start of the names of all objects with this kind and number. */
 export function stemOf(kind: ObjectKind, number: number): string {
@@ -38,6 +48,10 @@ export function parseName(name: string): ObjectName | undefined {
   const [, kind, number, stamp, incarnation = ''] = NAME.exec(name) ?? [];
   if (kind === undefined) return undefined;
   return { name, kind: kind as ObjectKind, number: Number(number), stamp: Number(stamp), incarnation };
+}
+
+export function restartOf(origin: ObjectName): ObjectName {
+  return { ...origin, kind: 'restart', name: origin.name.replace(stemOf('history', 0), stemOf('restart', 0)) };
 }
 
 export function isKind(name: string, kind: ObjectKind): boolean {

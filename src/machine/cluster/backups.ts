@@ -19,6 +19,16 @@ export interface UploadedStream extends BackupPosition {
   readonly gap?: { readonly firstCounter: number; readonly lastCounter: number } | undefined;
 }
 
+/** The end of a stream that was about to be deleted while its continuous backup was behind. */
+export interface DeletedBacklog {
+  readonly incarnation: string;
+  readonly lastCounter: number;
+  /** The index of the last erasure record, or 0. */
+  readonly erasureIndex: number;
+}
+
+const DELETED_BACKLOGS_MAX = 1000;
+
 /** What the cluster knows of its backups, by Raft group. An uploader continues from the bucket, not from this. */
 export interface Backups {
   /** The URL of the continuous backup, or empty. */
@@ -28,11 +38,14 @@ export interface Backups {
   readonly uploaded: Readonly<Record<number, UploadedStream>>;
   /** Reported by `flotilla backup`. */
   readonly copied: Readonly<Record<number, BackupPosition>>;
+  /** The latest ones, oldest first. Absent before cluster version 7. */
+  readonly deleted?: readonly DeletedBacklog[];
 }
 
 /** The content of a `backup` record. */
 export type BackupChange =
-  | ({ readonly kind: 'uploaded' } & Omit<Backups, 'copied'>)
+  | ({ readonly kind: 'uploaded' } & Omit<Backups, 'copied' | 'deleted'>)
+  | { readonly kind: 'deleting'; readonly backlog: DeletedBacklog }
   | ({ readonly kind: 'copied' } & Pick<Backups, 'copied'>)
   | { readonly kind: 'branched'; readonly from: string; readonly to: string };
 
@@ -53,6 +66,8 @@ export function changedBackups(
   switch (change.kind) {
     case 'copied':
       return { ...backups, copied: existing({ ...backups.copied, ...change.copied }) };
+    case 'deleting':
+      return { ...backups, deleted: [...(backups.deleted ?? []), change.backlog].slice(-DELETED_BACKLOGS_MAX) };
     case 'branched':
       return change.from === backups.branch ? { ...backups, branch: change.to, uploaded: {} } : backups;
     case 'uploaded': {

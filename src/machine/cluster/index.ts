@@ -10,7 +10,14 @@ export {
   type User,
   wrongPassword,
 } from './accounts.js';
-export { type BackupChange, type BackupPosition, type Backups, hasBackup, type UploadedStream } from './backups.js';
+export {
+  type BackupChange,
+  type BackupPosition,
+  type Backups,
+  type DeletedBacklog,
+  hasBackup,
+  type UploadedStream,
+} from './backups.js';
 export {
   type CatalogueEntry,
   isHeldBy,

@@ -1,10 +1,12 @@
-import { counter, FlotillaError, unrestricted } from '../../base/index.js';
+import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { hasBackup } from '../../machine/cluster/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from '../../service/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
+import { dismissalPath, missingUrlWarnings, NO_URL } from './backup-warnings.js';
 import { Uploader, type UploaderObserver } from './uploader.js';
 
 type Parts = Pick<NodeParts, 'config' | 'directory' | 'environment' | 'logging' | 'metrics'>;
@@ -15,6 +17,9 @@ export class NodeBackup implements BackupAgent {
   private readonly parts: Parts;
   private readonly member: ClusterMember;
   private readonly cluster: Cluster;
+  private readonly service: Service;
+  private readonly caller: Caller;
+  private readonly observer: UploaderObserver;
   private readonly url: string;
   /** The first event of each replica that is not backed up, which would otherwise be read at every scrape. */
   private readonly oldest = new WeakMap<Stream, { readonly counter: number; readonly timeMs: number }>();
@@ -27,10 +32,13 @@ export class NodeBackup implements BackupAgent {
     this.parts = parts;
     this.member = member;
     this.cluster = cluster;
+    this.service = service;
+    this.caller = caller;
+    this.observer = observerOf(parts);
     this.url = config?.url ?? '';
     this.uploader =
       config &&
-      new Uploader({ config, directory: parts.directory, member, cluster, service, caller, clock }, observerOf(parts));
+      new Uploader({ config, directory: parts.directory, member, cluster, service, caller, clock }, this.observer);
     parts.metrics.onCollect(() => this.mirror());
   }
 
@@ -38,15 +46,61 @@ export class NodeBackup implements BackupAgent {
     return this.uploader?.state ?? { url: '', canUpload: false, problems: [] };
   }
 
-  async flush(): Promise<void> {
+  /** Call it once the node has caught up with the cluster's metadata. */
+  async checkAtStart(): Promise<void> {
+    const { directory } = this.parts;
+    if (this.uploader === undefined) for (const warning of await this.warnings()) this.observer.warning(warning);
+    else await directory.disk.remove(dismissalPath(directory, NO_URL));
+  }
+
+  async recheck(): Promise<void> {
+    await this.uploader?.recheck();
+  }
+
+  warnings(): Promise<string[]> {
+    return this.uploader?.warnings() ?? missingUrlWarnings(this.parts, this.cluster.backups.url);
+  }
+
+  async isTurnedOff(): Promise<boolean> {
+    const { url, copied } = this.cluster.backups;
+    if (this.url !== '' || url === '' || Object.keys(copied).length > 0) return false;
+    return (await this.warnings()).length === 0;
+  }
+
+  async prepareDeletion(name: string): Promise<void> {
+    const { cluster } = this;
+    const url = this.url || cluster.backups.url;
+    const entry = cluster.streamNamed(name);
+    if (url === '' || entry === undefined || entry.restoredBy !== undefined) return;
     await this.uploader?.flush();
+    const actors = this.member.members.map(({ actor }) => actor);
+    const surveys = await this.service.backupProgress.survey(this.caller, actors, 'heads');
+    const heads = surveys.flatMap((survey) => survey.heads.filter(({ group }) => group === entry.group));
+    const uploaded = cluster.backupPosition(entry.group, url) ?? { index: 0, lastCounter: 0 };
+    // If no replica responds, nothing shows that the backup is complete.
+    const lastCounter =
+      heads.length === 0 ? uploaded.lastCounter + 1 : Math.max(...heads.map((head) => head.lastCounter ?? 0));
+    const erasureIndex = Math.max(0, ...heads.map((head) => head.erasureIndex ?? 0));
+    const missing = [
+      ...(lastCounter > uploaded.lastCounter ? ['its last events'] : []),
+      ...(erasureIndex > uploaded.index ? ['an erasure. Repeat that with "flotilla erase --backup"'] : []),
+    ];
+    if (missing.length === 0) return;
+    if (surveys.some((survey) => survey.url !== ''))
+      this.observer.warning(
+        `stream "${entry.name}" is being deleted, but its backup may lack ${missing.join(' and ')}`,
+      );
+    const backlog = { incarnation: entry.incarnation, lastCounter, erasureIndex };
+    if (cluster.has(FEATURES.deletedBacklogs)) await cluster.changeBackups({ kind: 'deleting', backlog });
   }
 
   heads(): ReplicaHead[] {
-    return [...this.member.replication.streams.all].map(({ group }) => ({
+    return [...this.member.replication.streams.all].map(({ group, state }) => ({
       group: group.id,
       commitIndex: group.commitIndex,
       isLeader: group.isEstablishedLeader,
+      lastCounter: state.lastCounter,
+      erasureIndex: state.erasureIndex,
     }));
   }
 
@@ -91,7 +145,8 @@ export class NodeBackup implements BackupAgent {
     const { config, metrics } = this.parts;
     const { backup: gauges } = metrics;
     const { cluster, url } = this;
-    gauges.lag.set(Math.max(0, ...(await this.lags()).map(({ lagMs }) => lagMs)) / 1000);
+    const lags = (await this.isTurnedOff()) ? [] : await this.lags();
+    gauges.lag.set(Math.max(0, ...lags.map(({ lagMs }) => lagMs)) / 1000);
     gauges.interval.set((config.backup?.intervalMs ?? 0) / 1000);
     gauges.problems.set(this.state().problems.length);
     const streams = cluster.state.streams.map(({ name, group }) => ({ name, ...cluster.backupPosition(group, url) }));
@@ -108,6 +163,10 @@ function observerOf({ config, logging, environment }: Parts): UploaderObserver {
   const url = config.backup?.url;
   return {
     notice: (message) => logger.info({ url }, message),
+    warning: (message) => {
+      logger.warn({ url }, message);
+      environment.warn?.(`backup: ${message}`);
+    },
     problem: (reason) => {
       logger.error({ url, reason }, 'the backup has a problem');
       environment.warn?.(`backup: ${reason}`);

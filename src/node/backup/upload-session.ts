@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { withTimeout } from '../../async/index.js';
-import { ContinuousBackup } from '../../backup/index.js';
+import { type BackupWarning, ContinuousBackup } from '../../backup/index.js';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import type { BackupChange, ClusterState, UploadedStream } from '../../machine/cluster/index.js';
 import { openObjectStore } from '../../objects/index.js';
@@ -17,7 +17,7 @@ const TOLERATED_FAILURE_MS = 10_000;
 const CONFIRM_TIMEOUT_MS = 500;
 const RECORD_TIMEOUT_MS = 2000;
 
-/** One period in which this node uploads for the cluster. A session on another node at the same time is harmless. */
+/** One period in which this node uploads for the cluster, or stands by. Two nodes that upload at once do no harm. */
 export class UploadSession {
   readonly branch: string;
   private readonly parts: BackupParts;
@@ -49,13 +49,21 @@ export class UploadSession {
     return [...this.streamProblems, ...this.maintenanceProblems, ...this.backup.status().problems];
   }
 
+  get warnings(): readonly BackupWarning[] {
+    return this.backup.warnings;
+  }
+
   end(): void {
     this.ended.abort(new FlotillaError('CANCELLED', 'this node has stopped uploading'));
   }
 
-  /** Tests the credentials and the key without writing. */
-  check(): Promise<void> {
-    return this.backup.check();
+  /** Rejects if this node cannot read what the cluster has uploaded. Returns false if the bucket has no backup yet. */
+  check(): Promise<boolean> {
+    return this.backup.check(this.recordedIndexes());
+  }
+
+  checkWriting(): Promise<void> {
+    return this.backup.checkWriting();
   }
 
   noteCatalogue(): void {
@@ -80,6 +88,8 @@ export class UploadSession {
         copy: catalogueCopyOf(state, { index, confirmed }),
         takenMs,
       })),
+      recorded: this.recordedIndexes(),
+      deleted: cluster.backups.deleted ?? [],
       isUnchanged: (stream, index) => logs.isUnchanged(stream, index),
       readLog: (stream, after) => logs.readLog(stream, after),
     });
@@ -127,6 +137,16 @@ export class UploadSession {
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
     }
+  }
+
+  private recordedIndexes(): Map<string, number> {
+    const { cluster, config } = this.parts;
+    const indexes = new Map<string, number>();
+    for (const { group, incarnation } of cluster.backups.branch === this.branch ? cluster.state.streams : []) {
+      const position = cluster.backupPosition(group, config.url);
+      if (position !== undefined) indexes.set(incarnation, position.index);
+    }
+    return indexes;
   }
 
   private async confirmCatalogue(): Promise<boolean> {

@@ -1,15 +1,18 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
-import { type ActorId, messageOf, versionError } from '../../base/index.js';
+import { type ActorId, LIMITS, messageOf, versionError } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
+import { readRestoreNotes } from '../../storage/directory/index.js';
+import { DirectoryOrigin } from '../directory-origin.js';
 import type { BackupParts } from './backup-parts.js';
-import { copiedOriginWarning, recordUploadOrigin } from './upload-origin.js';
+import { copiedOriginWarning, openWarnings } from './backup-warnings.js';
 import { UploadSession } from './upload-session.js';
 
 export interface UploaderObserver {
   /** Called once when a problem appears. */
   problem(message: string): void;
+  warning(message: string): void;
   notice(message: string): void;
 }
 
@@ -21,6 +24,9 @@ const SOON_MS = 250;
 /** A new cluster activates its version well within this time. */
 const ACTIVATION_MS = 10_000;
 const FLUSH_MS = 2000;
+/** How long `doctor` waits for the bucket, and the shortest time between two checks that it starts. */
+const RECHECK_WAIT_MS = 2000;
+const RECHECK_PAUSE_MS = 1000;
 
 const DIVERGED =
   'the backup holds different events under this cluster id, from a copy of this cluster or from before a rollback; ' +
@@ -40,9 +46,15 @@ export class Uploader {
   private queued: Promise<void> | undefined;
   private timer: Timer | undefined;
   private session: UploadSession | undefined;
+  private role: 'uploader' | 'standby' = 'standby';
+  /** When this node, as a standby, must next show that it could take over. */
+  private rehearsalMs = Number.NEGATIVE_INFINITY;
+  private rechecking: Promise<void> | undefined;
+  private recheckedMs = Number.NEGATIVE_INFINITY;
   /** The outcome of this node's last use of the bucket. */
   private access: 'untried' | 'working' | { readonly failure: string } = 'untried';
   private reported: readonly string[] = [];
+  private warned: readonly string[] = [];
   private hasCheckedOrigin = false;
   private isLeaving = false;
 
@@ -56,7 +68,20 @@ export class Uploader {
     const { access, session } = this;
     const { url } = this.parts.config;
     if (typeof access === 'object') return { url, canUpload: false, problems: [access.failure] };
-    return { url, canUpload: this.phase === 'starting' || this.phase === 'running', problems: session?.problems ?? [] };
+    const problems = (this.role === 'uploader' && session?.problems) || [];
+    return { url, canUpload: this.phase === 'starting' || this.phase === 'running', problems };
+  }
+
+  async warnings(): Promise<string[]> {
+    const { directory } = this.parts;
+    const warnings = this.session?.warnings ?? [];
+    if (warnings.length === 0) return [];
+    // `checkRestore` reports the history from before a recovery.
+    const { history } = await readRestoreNotes(directory).catch(() => ({ history: undefined }));
+    return await openWarnings(
+      directory,
+      warnings.filter(({ key }) => !history?.includes(key)),
+    );
   }
 
   start(): void {
@@ -67,7 +92,17 @@ export class Uploader {
   }
 
   async flush(): Promise<void> {
-    if (this.state.canUpload) await withTimeout(FLUSH_MS, this.requestRound());
+    if (!this.isEnding) await withTimeout(FLUSH_MS, this.requestRound());
+  }
+
+  async recheck(): Promise<void> {
+    const { clock, config } = this.parts;
+    if (clock.nowMs() - this.recheckedMs >= Math.min(RECHECK_PAUSE_MS, config.intervalMs))
+      this.rechecking ??= this.checkNow().finally(() => {
+        this.rechecking = undefined;
+        this.recheckedMs = clock.nowMs();
+      });
+    if (this.rechecking !== undefined) await withTimeout(RECHECK_WAIT_MS, this.rechecking);
   }
 
   /**
@@ -88,6 +123,7 @@ export class Uploader {
     // A store that is only ever opened briefly has no other chance to merge and purge.
     if (failure === '' && this.session !== undefined && this.parts.member.members.length === 1)
       await withTimeout(Math.max(0, Math.min(FLUSH_MS, endMs - performance.now())), this.session.maintain());
+    if (failure === '') await this.report();
     this.stop();
     if (failure !== '')
       this.observer.problem(`the latest events may not be backed up until a node uploads again: ${failure}`);
@@ -101,6 +137,10 @@ export class Uploader {
 
   private get isEnding(): boolean {
     return this.phase === 'finishing' || this.phase === 'stopped';
+  }
+
+  private get isRehearsalDue(): boolean {
+    return this.access !== 'working' || this.parts.clock.nowMs() >= this.rehearsalMs;
   }
 
   private schedule(delayMs: number): void {
@@ -120,7 +160,7 @@ export class Uploader {
         return RETRY_MS;
       });
       if (this.isEnding) return;
-      this.reportProblems();
+      void this.report();
       this.schedule(beginMs + Math.min(pauseMs, config.intervalMs) - clock.nowMs());
     });
     return this.queued;
@@ -131,24 +171,48 @@ export class Uploader {
     const { config } = this.parts;
     if (this.phase === 'starting' && !(await this.catchUp())) return SOON_MS;
     if (await this.isAnotherResponsible()) {
-      try {
-        if (this.access !== 'working') await this.currentSession().check();
-      } finally {
-        this.endSession();
-      }
-      this.access = 'working';
-      return config.intervalMs;
+      const session = this.sessionAs('standby');
+      if (this.isRehearsalDue) await this.check(session);
+      return this.isRehearsalDue ? RETRY_MS : config.intervalMs;
     }
-    const isNew = this.session === undefined;
-    const session = this.currentSession();
+    const isNew = this.role === 'standby';
+    const session = this.sessionAs('uploader');
     if (isNew) this.observer.notice('this node uploads the backup');
     const outcome = await this.upload(session);
     if (outcome === 'diverged') return SOON_MS;
     if (this.isEnding) return 0;
     await session.recordPositions();
-    void session.maintain();
+    void this.maintain(session);
     if (outcome === 'has-more') return 0;
     return outcome === 'incomplete' && session.problems.length === 0 ? STREAM_RETRY_MS : config.intervalMs;
+  }
+
+  /** Never rejects. It starts an upload only if something is wrong. */
+  private async checkNow(): Promise<void> {
+    await this.rounds.run(async () => {
+      if (this.isEnding || this.session === undefined || this.access !== 'working') return;
+      await this.check(this.session).catch((error: unknown) => {
+        this.access = { failure: messageOf(error) };
+      });
+    });
+    if (this.access !== 'working') await this.requestRound();
+    if (this.session !== undefined && !this.isEnding) await this.maintain(this.session);
+  }
+
+  /** An empty bucket proves nothing about the key, so a standby's rehearsal stays due until the first upload. */
+  private async check(session: UploadSession): Promise<void> {
+    const { clock } = this.parts;
+    const hasBackup = await session.check();
+    if (hasBackup && this.role === 'standby' && this.isRehearsalDue) {
+      await session.checkWriting();
+      this.rehearsalMs = clock.nowMs() + LIMITS.backupAuditMs;
+    }
+    this.access = 'working';
+  }
+
+  private async maintain(session: UploadSession): Promise<void> {
+    await session.maintain();
+    if (!this.isEnding) await this.report();
   }
 
   /** A node that has just started may have an outdated catalogue, which must not be uploaded as the current one. */
@@ -184,7 +248,7 @@ export class Uploader {
   private async checkOrigin(): Promise<void> {
     const { directory, config } = this.parts;
     // The operator confirms a move by deleting the file, and a later copy must be noticed too.
-    await recordUploadOrigin(directory, config.url);
+    await new DirectoryOrigin(directory, config.url).claim();
     if (this.hasCheckedOrigin) return;
     const warning = await copiedOriginWarning(directory, config.url);
     this.hasCheckedOrigin = true;
@@ -197,7 +261,7 @@ export class Uploader {
     await cluster.requireFeature(FEATURES.continuousBackup);
     if (cluster.state.clusterId === '') return '';
     for (;;) {
-      const session = this.currentSession();
+      const session = this.sessionAs('uploader');
       const outcome = await this.upload(session);
       if (outcome === 'has-more' || outcome === 'diverged') continue;
       if (cluster.group.role === 'leader') await withTimeout(SOON_MS, session.recordPositions());
@@ -205,9 +269,10 @@ export class Uploader {
     }
   }
 
-  private currentSession(): UploadSession {
+  private sessionAs(role: Uploader['role']): UploadSession {
     if (this.phase === 'stopped') throw new Error('the node has stopped');
-    if (this.session?.branch !== this.parts.cluster.backups.branch) this.endSession();
+    if (this.role !== role || this.session?.branch !== this.parts.cluster.backups.branch) this.endSession();
+    this.role = role;
     this.session ??= new UploadSession(this.parts);
     return this.session;
   }
@@ -217,10 +282,14 @@ export class Uploader {
     this.session = undefined;
   }
 
-  private reportProblems(): void {
+  /** Never rejects. */
+  private async report(): Promise<void> {
     const { problems } = this.state;
     for (const problem of problems) if (!this.reported.includes(problem)) this.observer.problem(problem);
     if (problems.length === 0 && this.reported.length > 0) this.observer.notice('the backup works again');
     this.reported = problems;
+    const warnings = await this.warnings();
+    for (const warning of warnings) if (!this.warned.includes(warning)) this.observer.warning(warning);
+    this.warned = warnings;
   }
 }

@@ -1,8 +1,9 @@
 import { type Finding, shellCommand } from '../../base/index.js';
 import type { BackupAgent } from '../../service/index.js';
-import { copiedOriginWarning, uploadOriginPath } from '../backup/upload-origin.js';
+import { copiedOriginWarning } from '../backup/backup-warnings.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { BackupConfig } from '../config/index.js';
+import { DirectoryOrigin } from '../directory-origin.js';
 import type { NodeParts } from '../node-parts.js';
 
 /** Added to the two intervals within which an event is normally uploaded. */
@@ -16,6 +17,7 @@ export async function checkBackup(
   { replication }: ClusterMember,
   config: BackupConfig | undefined,
 ): Promise<Finding[]> {
+  await agent.recheck();
   const { backups, state, group } = replication.cluster;
   const keyOption = config?.key() === undefined ? '' : ' --backup-key FILE';
   const command = config ? shellCommand`flotilla backups list ${config.url}` + keyOption : 'flotilla backup --help';
@@ -23,10 +25,11 @@ export async function checkBackup(
   const add = (severity: Finding['severity'], evidence: string, stream?: string): void =>
     void findings.push({ check: 'backup', severity, evidence, command, ...(stream !== undefined && { stream }) });
   for (const problem of agent.state().problems) add('failure', problem);
+  for (const warning of await agent.warnings()) add('warning', warning);
   if (config !== undefined && backups.url !== '' && backups.url !== config.url)
     add('warning', `its --backup-url is ${config.url}, but the last upload went to ${backups.url}; use one URL`);
   const lagMaxMs = config === undefined ? COPY_LAG_MAX_MS : 2 * config.intervalMs + LAG_SLACK_MS;
-  for (const { stream, lagMs } of await agent.lags()) {
+  for (const { stream, lagMs } of (await agent.isTurnedOff()) ? [] : await agent.lags()) {
     if (lagMs <= lagMaxMs || replication.streamNamed(stream)?.group.role !== 'leader') continue;
     add('warning', `a total loss would cost the events of the last ${Math.round(lagMs / 1000)} s`, stream);
   }
@@ -46,5 +49,6 @@ export async function checkBackup(
 export async function checkUploadOrigin(directory: NodeParts['directory'], config?: BackupConfig): Promise<Finding[]> {
   const evidence = config && (await copiedOriginWarning(directory, config.url));
   if (evidence === undefined) return [];
-  return [{ check: 'backup', severity: 'warning', evidence, command: shellCommand`rm ${uploadOriginPath(directory)}` }];
+  const { path } = new DirectoryOrigin(directory, config?.url);
+  return [{ check: 'backup', severity: 'warning', evidence, command: shellCommand`rm ${path}` }];
 }

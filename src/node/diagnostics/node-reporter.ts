@@ -9,11 +9,13 @@ import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
 import { checkBackup, checkUploadOrigin } from './backup-checks.js';
 import { checkConsumers } from './consumer-checks.js';
+import { checkCopiedWebhooks } from './copy-checks.js';
+import { checkPeers } from './peer-checks.js';
 import { checkProjections } from './projection-checks.js';
 import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
 import { checkRestore, checkRestoredWebhooks } from './restore-checks.js';
 
-type ReportedParts = Pick<NodeParts, 'config' | 'directory' | 'space' | 'security' | 'versions'>;
+type ReportedParts = Pick<NodeParts, 'config' | 'channel' | 'directory' | 'space' | 'security' | 'versions'>;
 
 export interface ReportedNode {
   /** Undefined until the node has joined its cluster. */
@@ -67,16 +69,20 @@ export class NodeReporter {
     // Skip the database and append budgets, because they can be exhausted in normal operation.
     const { databases: _databases, append_bytes: _appends, ...connections } = this.node.budgets();
     const backup = member && this.node.backup();
-    const ofDisk =
-      directory.disk.isOfHost === true
-        ? await Promise.all([checkSync(this.probe, directory.path), checkSpace(space, directory.path)])
-        : [];
+    // These can wait for a disk or the network, and the report has a deadline.
+    const slow = await Promise.all([
+      ...(directory.disk.isOfHost === true
+        ? [checkSync(this.probe, directory.path), checkSpace(space, directory.path)]
+        : []),
+      ...(member
+        ? [checkRestore(directory, member), checkPeers(this.parts, member), checkCopiedWebhooks(this.parts, member)]
+        : []),
+      member && backup ? checkBackup(backup, member, this.parts.config.backup) : [],
+    ]);
     return [
       ...(member === undefined ? [notJoined(this.node.reasonsNotReady())] : checkMember(member, directory.path)),
       ...(member === undefined ? [] : checkIndexes(member)),
-      ...ofDisk.flat(),
-      ...(member === undefined ? [] : await checkRestore(directory, member)),
-      ...(member && backup ? await checkBackup(backup, member, this.parts.config.backup) : []),
+      ...slow.flat(),
       ...(await checkUploadOrigin(directory, this.parts.config.backup)),
       ...checkDescriptors(connections),
       ...checkCertificate(security?.certificates.expiresMs),

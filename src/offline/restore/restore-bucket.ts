@@ -166,9 +166,15 @@ function contentsOf(
   };
 }
 
-function* warningsOf({ erasures, runs }: BackedUpStream, run: BackedUpRun, skipped: Erasures): Generator<string> {
+function* warningsOf(
+  { erasures, runs, isStale, deletedMs }: BackedUpStream,
+  run: BackedUpRun,
+  skipped: Erasures,
+): Generator<string> {
+  if (isStale && deletedMs !== undefined && run === runs.at(-1))
+    yield 'was deleted before its backup had caught up, so its last events may be missing';
   if (run.lacksErasures)
-    yield 'may have erased events again, because an erasure was lost in a gap of its backup. ' +
+    yield 'may have erased events again, because an erasure never reached its backup. ' +
       'Repeat the erasures made since the restore point';
   else if (run !== runs.at(-1))
     yield 'is restored from before a gap in its backup. Repeat any erasures made since then';

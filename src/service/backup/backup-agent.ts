@@ -5,6 +5,9 @@ export interface ReplicaHead {
   readonly group: GroupId;
   readonly commitIndex: number;
   readonly isLeader: boolean;
+  /** Release 0.4.0 omits these two. */
+  readonly lastCounter?: number;
+  readonly erasureIndex?: number;
 }
 
 export interface StreamLag {
@@ -29,6 +32,12 @@ export interface BackupAgent {
   lags(): Promise<StreamLag[]>;
   /** Throws if this node does not serve the stream. */
   replica(name: string, incarnation: string): Stream;
-  /** Starts an upload and waits briefly for it. Never rejects. */
-  flush(): Promise<void>;
+  /** Compares the bucket with the cluster's record, and waits briefly for the result. Never rejects. */
+  recheck(): Promise<void>;
+  /** Unlike problems, these describe states that may be intended. */
+  warnings(): Promise<string[]>;
+  /** Whether the operator has confirmed that the cluster no longer needs a backup. */
+  isTurnedOff(): Promise<boolean>;
+  /** On the leader of group 0, tries briefly to upload a stream's last records. It records any that remain. */
+  prepareDeletion(name: string): Promise<void>;
 }

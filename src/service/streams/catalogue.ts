@@ -93,11 +93,9 @@ export class Catalogue {
     this.createAtLeader = dispatcher.register(OPERATIONS.createStream, ({ cluster }, request) =>
       this.createHere(cluster, request),
     );
-    this.deleteAtLeader = dispatcher.register(OPERATIONS.deleteStream, async ({ cluster }, request) => {
-      // A restore to the moment before a mistaken deletion needs the stream's last events.
-      await view().backup?.flush();
-      return await this.deleteHere(cluster, request);
-    });
+    this.deleteAtLeader = dispatcher.register(OPERATIONS.deleteStream, ({ cluster }, request) =>
+      this.deleteHere(cluster, request),
+    );
     this.endRestore = dispatcher.register(OPERATIONS.endRestore, ({ cluster }, { group, isWhole }) =>
       cluster.endRestore({ group, isWhole }),
     );
@@ -257,6 +255,8 @@ export class Catalogue {
     requireName(name);
     // A newly elected leader may not have applied all stream changes yet.
     await cluster.group.confirmReadIndex();
+    // A restore to the moment before a mistaken deletion needs the stream's last events.
+    await this.view().backup?.prepareDeletion(name);
     const { group, placement, restoredBy } = this.entryNamed(name);
     await cluster.deleteStream(group);
     if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0, mayLackVoters: false };

@@ -1,0 +1,264 @@
+import assert from 'node:assert/strict';
+import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { DirectoryStore } from '../../../src/objects/directory-store.js';
+import { generateBackupKey } from '../../../src/objects/index.js';
+import { listBackupHistories, previewRestore, restoreFrom } from '../../../src/offline/index.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
+import { freePorts } from '../../support/processes/free-ports.js';
+import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
+import { backupFindings, backupFixture, untilBackedUp } from './fixture.js';
+
+const EVENT = { namespace: '/orders/1' };
+const NO_BACKUP = { backupUrl: undefined, flags: {} };
+const HOURLY = { 'backup-interval': '1h' };
+
+function setUp(context) {
+  const warnings = captureWarnings(context);
+  const fixture = backupFixture(context);
+  /** Appends one event and stops. */
+  const run = async (flags = {}, options = {}) => {
+    const store = await fixture.open(flags, options);
+    await store.client.produce(EVENT);
+    await store.close();
+  };
+  const warned = (pattern: RegExp) => until(`a warning matches ${pattern}`, () => pattern.test(warnings.join('\n')));
+  const replace = (name: string, actor = FIRST_ACTOR) =>
+    restoreFrom({ backupDirectory: fixture.url, dataDir: fixture.path(name), actor, replace: true });
+  return { ...fixture, warnings, run, warned, replace };
+}
+
+async function reported(client, pattern: RegExp): Promise<string> {
+  let found = '';
+  const matches = async () => {
+    found = await backupFindings(client);
+    return pattern.test(found);
+  };
+  await until(`doctor reports ${pattern}`, matches, { state: () => found });
+  return found;
+}
+
+const dismiss = (finding: string) => writeFileSync(/create the file (\S+)/.exec(finding)[1], '');
+
+test('a node whose key differs is reported, although it started before the first upload', async (context) => {
+  const { open } = setUp(context);
+  const { put } = DirectoryStore.prototype;
+  let isSlow = true;
+  context.mock.method(DirectoryStore.prototype, 'put', async function (...args) {
+    await until('the bucket responds', () => !isSlow);
+    await put.apply(this, args);
+  });
+  const list = context.mock.method(DirectoryStore.prototype, 'list');
+  const ports = await freePorts(2);
+  const flags = () => ({ ...HOURLY, 'backup-key': generateBackupKey() });
+  const { client } = await open(flags(), { port: ports[0] });
+  await open(flags(), { port: ports[1], actorId: FIRST_ACTOR + 1, peers: [`127.0.0.1:${ports[0]}`] });
+  await until('both have listed the bucket', () => new Set(list.mock.calls.map((call) => call.this)).size > 1);
+  await Promise.all(list.mock.calls.map(({ result }) => result));
+  isSlow = false;
+  await reported(client, /^failure: .*another key/);
+});
+
+test('a node that could not write is reported until it can', async (context) => {
+  const { open, path } = setUp(context);
+  const ports = await freePorts(2);
+  const { client } = await open({}, { port: ports[0] });
+  const put = context.mock.method(DirectoryStore.prototype, 'put');
+  await client.produce(EVENT);
+  await untilBackedUp(client);
+  put.mock.restore();
+  put.mock.calls[0].this.put = DirectoryStore.prototype.put;
+  const denied = context.mock.method(DirectoryStore.prototype, 'put', () => Promise.reject(new Error('read-only')));
+  await open({}, { port: ports[1], actorId: FIRST_ACTOR + 1, peers: [`127.0.0.1:${ports[0]}`] });
+  await reported(client, /^failure: .*read-only$/);
+  denied.mock.restore();
+  await reported(client, /^$/);
+  assert.doesNotMatch(readdirSync(path('bucket'), { recursive: true }).join(), /single-/);
+});
+
+test('a backup that is gone is reported across restarts, until it returns or the loss is confirmed', async (context) => {
+  const { open, run, path, warned, eventCounts } = setUp(context);
+  await run();
+  renameSync(path('bucket'), path('unmounted'));
+  await run();
+  await warned(/was gone/);
+  const { client } = await open();
+  await reported(client, /^failure: .*was gone/);
+  await untilBackedUp(client);
+  renameSync(path('bucket'), path('local'));
+  renameSync(path('unmounted'), path('bucket'));
+  await client.produce(EVENT);
+  await untilBackedUp(client);
+  await reported(client, /^$/);
+  assert.deepEqual(await eventCounts(), { default: 3 });
+
+  renameSync(path('bucket'), path('emptied'));
+  rmSync(fileURLToPath(/delete (file:\S+)/.exec(await reported(client, /was gone/))[1]));
+  await reported(client, /^$/);
+  assert.deepEqual(await eventCounts(), { default: 3 });
+});
+
+test('doctor does not pass while the last upload is missing', async (context) => {
+  const { open, run, path, eventCounts } = setUp(context);
+  await run();
+  const store = await open(HOURLY);
+  await store.client.produce(EVENT);
+  // A deletion starts an upload.
+  await store.client.createStream('gone');
+  await store.client.deleteStream('gone');
+  await untilBackedUp(store.client);
+  const deltas = readdirSync(path('bucket'), { recursive: true }).filter((name) => name.includes('delta-'));
+  for (const name of deltas.sort().slice(1)) rmSync(path(`bucket/${name}`));
+  await reported(store.client, /^$/);
+  assert.equal((await eventCounts()).default, 2);
+});
+
+test('a new URL with a new key, and a return to the old ones, cause no warning', async (context) => {
+  const { run, url, warnings } = setUp(context);
+  await run();
+  await run({ 'backup-key': generateBackupKey() }, { backupUrl: `${url}-2` });
+  await run();
+  assert.deepEqual(warnings, []);
+});
+
+test('a start without the backup warns, unless it is a staging copy or was confirmed', async (context) => {
+  const { open, run, path, warned, warnings } = setUp(context);
+  await run();
+  cpSync(path('data'), path('copy'), { recursive: true });
+  const staging = await open({}, { ...NO_BACKUP, dataDir: path('copy'), flags: { 'no-webhooks': true } });
+  assert.deepEqual([await backupFindings(staging.client), warnings], ['', []]);
+  const store = await open({}, NO_BACKUP);
+  await warned(/has no backupUrl/);
+  await store.client.produce(EVENT);
+  dismiss(await reported(store.client, /^warning: .*has no --backup-url/));
+  const { now } = Date;
+  const later = context.mock.method(Date, 'now', () => now() + 27 * 3_600_000);
+  assert.equal(await backupFindings(store.client), '');
+  later.mock.restore();
+  await store.close();
+  await run();
+  await reported((await open({}, NO_BACKUP)).client, /has no --backup-url/);
+});
+
+test('an empty store names the backup beside it, and a successor ignores the empty one', async (context) => {
+  const { open, run, path, url, warned, warnings, replace } = setUp(context);
+  await run();
+  const [{ id }] = await listBackupHistories({ url });
+  const empty = await open(HOURLY, { dataDir: path('empty') });
+  await warned(new RegExp(id));
+  dismiss(await reported(empty.client, new RegExp(`^warning: .*${id}`)));
+  await reported(empty.client, /^$/);
+  await empty.close();
+  await replace('successor');
+  await run({}, { dataDir: path('successor') });
+  assert.equal(warnings.length, 1);
+});
+
+test('a successor reports the uploads that came after its restore', async (context) => {
+  const { open, run, path, warned, replace } = setUp(context);
+  await run();
+  await replace('successor');
+  await run();
+  const { client } = await open({}, { dataDir: path('successor') });
+  await warned(/after the restore/);
+  dismiss(await reported(client, /^warning: .*after the restore.*default/));
+  await reported(client, /^$/);
+});
+
+test('a stream that is deleted during an outage is reported as incomplete, also after a restart', async (context) => {
+  const { open, run, url, setReachable, warned } = setUp(context);
+  setReachable(true);
+  const store = await open();
+  const names = ['orders', 'people', 'idle'];
+  for (const stream of names) {
+    await store.client.createStream(stream);
+    await store.connect({ stream }).produce(EVENT);
+  }
+  await untilBackedUp(store.client);
+  setReachable(false);
+  await store.connect({ stream: 'orders' }).produce(EVENT);
+  await store.connect({ stream: 'people' }).erase({ glob: '/orders/1' });
+  for (const stream of names) await store.client.deleteStream(stream);
+  await store.close();
+  setReachable(true);
+  await run();
+  const warningsOf = async (sourceStream: string) =>
+    (await previewRestore({ backupDirectory: url, sourceStream })).warnings.join();
+  assert.match(await warningsOf('orders'), /^stream orders was deleted before its backup had caught up/);
+  assert.match(await warningsOf('people'), /^stream people may have erased events again/);
+  assert.equal(await warningsOf('idle'), '');
+  const [{ streams }] = await listBackupHistories({ url });
+  assert.equal(streams.flatMap(({ stream, confirmed }) => (confirmed ? [] : stream)).join(), 'orders');
+  await warned(/"orders".*last events.*\n.*"people".*erasure/);
+});
+
+test('a restore to a time works after the clock was a year ahead', async (context) => {
+  const { open, url } = setUp(context);
+  const { client } = await open();
+  await untilBackedUp(client);
+  await client.createStream('orders');
+  await client.produce(EVENT);
+  await untilBackedUp(client);
+  const { now } = Date;
+  const ahead = context.mock.method(Date, 'now', () => now() + 365 * 86_400_000);
+  await until('data has expired', async () => (await listBackupHistories({ url }))[0].earliestAt !== null);
+  for (const name of 'ab') {
+    await client.createStream(name);
+    await untilBackedUp(client);
+  }
+  ahead.mock.restore();
+  await client.produce(EVENT);
+  await untilBackedUp(client);
+  const { streams } = await previewRestore({ backupDirectory: url, point: { kind: 'time', utcMs: Date.now() } });
+  assert.equal(streams.map(({ backup, readableEvents }) => `${backup.stream} ${readableEvents}`).join(), 'default 2,orders 0,a 0,b 0');
+});
+
+test('doctor fails if the peer of a restored node is another cluster, but not if it is down', async (context) => {
+  const { open, run, path, replace } = setUp(context);
+  await run();
+  const ports = await freePorts(2);
+  const peers = ports.map((port) => `127.0.0.1:${port}`);
+  const start = async (at: number) => {
+    await replace(`machine-${at}`, FIRST_ACTOR + at);
+    writeFileSync(path(`machine-${at}/node-${FIRST_ACTOR + at}/after-restore/nodes`), '3');
+    return open(
+      {},
+      { ...NO_BACKUP, dataDir: path(`machine-${at}`), actorId: FIRST_ACTOR + at, port: ports[at], peers },
+    );
+  };
+  const { client } = await start(0);
+  await client.produce(EVENT);
+  const findings = async () => (await client.diagnose()).filter(({ check }) => check === 'node');
+  assert.deepEqual(await findings(), []);
+  const other = await start(1);
+  await other.client.produce(EVENT);
+  const [{ severity, evidence }] = await findings();
+  assert.match(`${severity} ${evidence}`, new RegExp(`^failure .*${peers[1]} belongs to another cluster`));
+  await other.close();
+  assert.deepEqual(await findings(), []);
+});
+
+test('a copy warns if it calls the webhooks of its original', async (context) => {
+  const { open, run, path, warned, warnings } = setUp(context);
+  const start = (name: string, flags = {}) =>
+    open({}, { ...NO_BACKUP, dataDir: path(name), flags: { 'webhook-allow': '127.0.0.1/32', ...flags } });
+  const findings = async ({ client }) => (await client.diagnose()).filter(({ evidence }) => /copied/.test(evidence));
+  await run({}, NO_BACKUP);
+  cpSync(path('data'), path('moved'), { recursive: true });
+  const moved = await start('moved');
+  await moved.client.createStream('orders');
+  const url = `http://127.0.0.1:${(await freePorts(1))[0]}/`;
+  await moved.connect({ stream: 'orders' }).webhook('shop').create({ url });
+  assert.deepEqual(await findings(moved), []);
+  await moved.close();
+  cpSync(path('moved'), path('copy'), { recursive: true });
+  const staging = await start('copy', { 'no-webhooks': true });
+  assert.deepEqual([await findings(staging), warnings], [[], []]);
+  await staging.close();
+  const copy = await start('copy');
+  await warned(/was copied.*no-webhooks/);
+  rmSync(/delete (\S+)/.exec((await findings(copy))[0].evidence)[1]);
+  assert.deepEqual(await findings(copy), []);
+});
