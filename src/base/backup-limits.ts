@@ -25,6 +25,8 @@ export const BACKUP_LIMITS = {
   backupRecheckMs: 10 * MINUTE_MS,
   /** How often an idle cluster looks for missing and abandoned objects, and retries a purge that met corruption. */
   backupAuditMs: 60 * MINUTE_MS,
+  /** How long a restore or another tool retries a request before it gives up its work. */
+  backupOutageMs: 10 * MINUTE_MS,
   /** The cache of objects that several streams share. It must hold all that one merge reads. */
   backupCacheBytes: 24 * MiB,
 } as const;

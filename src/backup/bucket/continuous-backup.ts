@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { Ancestry } from '../../machine/stream/index.js';
-import type { LogTail } from '../../wire/index.js';
+import type { CatalogueCopy, LogTail } from '../../wire/index.js';
 import type { BackupGap } from '../model/chunk-builder.js';
 import type { BackupSource } from './backup-source.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
@@ -77,6 +77,7 @@ export class ContinuousBackup {
   private readonly maintenance: Maintenance;
   /** Whether the last round found that the history is this cluster's. */
   private isCurrent = false;
+  private catalogue: CatalogueCopy | undefined;
   /** The histories that this one replaces, newest first. */
   private ancestors: readonly Ancestor[] = [];
   private unreadableAncestor: string | undefined;
@@ -106,18 +107,15 @@ export class ContinuousBackup {
   }
 
   /** Rejects if the bucket refuses an upload. */
-  async checkWriting(): Promise<void> {
-    const objects = new HistoryObjects(this.options, this.id);
-    const probe = objects.newName('single', 0, this.options.utcMs());
-    await objects.put(probe, {});
-    // A bucket may lock young objects. No manifest refers to this one, so a sweep deletes it later.
-    await objects.delete(probe.name).catch(() => undefined);
+  checkWriting(): Promise<void> {
+    return new HistoryObjects(this.options, this.id).checkWriting(this.options.utcMs());
   }
 
   /** Runs one round. Rejects if the bucket fails. Calls must not overlap. */
   async upload(source: BackupSource): Promise<UploadResult> {
     try {
       const result = await this.writer.upload(source);
+      this.catalogue = source.catalogues.at(-1)?.copy;
       this.isCurrent = result.kind === 'uploaded';
       return result;
     } catch (error) {
@@ -144,7 +142,7 @@ export class ContinuousBackup {
       successors.push(ancestor.view);
       ancestor.view = await ancestor.maintenance.run(ancestor.view, { replacedMs, ...this.removals(nowMs, states) });
     }
-    const latest = await maintenance.run(view, isContested ? NO_REMOVALS : own);
+    const latest = await maintenance.run(view, isContested ? NO_REMOVALS : own, this.catalogue);
     if (latest !== view) writer.adopt(latest, view);
   }
 
@@ -202,13 +200,15 @@ export class ContinuousBackup {
 
   private problems(): string[] {
     const { view } = this.writer;
+    const maintenances = [this.maintenance, ...this.ancestors.map(({ maintenance }) => maintenance)];
     const damages = [
-      ...damagesOf(new HistoryObjects(this.options, this.id), view),
-      ...[this.maintenance, ...this.ancestors.map(({ maintenance }) => maintenance)].flatMap((each) => each.damages),
+      ...damagesOf(new HistoryObjects(this.options, this.id), view).map(({ message }) => message),
+      ...maintenances.flatMap((each) => each.damages),
     ];
     const problems = damages
       .slice(0, REPORTED_DAMAGES)
       .map((damage) => `${damage}. Put back a copy of the object, or start a new backup with another --backup-url`);
+    problems.push(...maintenances.flatMap((each) => each.problems));
     if (view.restart !== undefined)
       problems.push(
         `the backup that this cluster had uploaded to ${this.urlOf(this.id)} was gone, so it started a new one, ` +

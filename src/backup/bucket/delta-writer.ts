@@ -2,6 +2,7 @@ import { SerialQueue } from '../../async/index.js';
 import type { CheckpointNotes, ChunkNotes } from '../model/chunk-builder.js';
 import type { Delta, DeltaCatalogue, DeltaExtent, Piece } from './deltas.js';
 import type { HistoryObjects } from './history-objects.js';
+import { type HistoryState, tailOfStream } from './history-state.js';
 import { type HistoryView, withDelta } from './history-view.js';
 
 export interface NewPiece {
@@ -86,7 +87,7 @@ export class DeltaWriter {
 
   private async write(rest: Delta): Promise<void> {
     const { objects, catalogues, pieces, body, bytes } = this;
-    const delta = { catalogues, pieces, ...rest };
+    const delta = { catalogues, pieces, ...endsOf(this.view.state, catalogues.at(-1)), ...rest };
     const name = objects.newName('delta', this.view.state.sequence + 1, this.utcMs());
     await objects.put(name, delta, body);
     this.view = await withDelta(objects, this.view, name, delta, bytes);
@@ -96,4 +97,11 @@ export class DeltaWriter {
     this.bytes = 0;
     this.recordedMs = this.utcMs();
   }
+}
+
+function endsOf({ streams, listed, lost }: HistoryState, catalogue: DeltaCatalogue | undefined): Pick<Delta, 'ends'> {
+  if (catalogue === undefined || lost.length > 0) return {};
+  const [earlier, current] = [new Set(listed), new Set(catalogue.listed)];
+  const deleted = streams.filter(({ incarnation }) => earlier.has(incarnation) && !current.has(incarnation));
+  return { ends: Object.fromEntries(deleted.map((each) => [each.incarnation, tailOfStream(each).index])) };
 }

@@ -13,7 +13,8 @@ import {
   type StreamState,
   tailOfStream,
 } from './history-state.js';
-import { type ObjectName, stemOf } from './object-names.js';
+import { lossOf, withLossesAfter, withLossesBefore } from './losses.js';
+import type { ObjectName } from './object-names.js';
 
 /** Successive writers' clocks can differ slightly without being wrong. */
 const CLOCK_RESET_MS = 60_000;
@@ -51,6 +52,8 @@ export interface Delta {
   }[];
   /** The deleted streams whose end the backup lacks. */
   readonly deleted?: readonly DeletedBacklog[];
+  /** By incarnation, the last uploaded index of each stream that `catalogues` deletes. It reveals a loss. */
+  readonly ends?: Readonly<Record<string, number>>;
   /** Present in the last delta of a round. */
   readonly round?: RoundReport;
 }
@@ -59,7 +62,7 @@ export interface RoundReport {
   readonly startedMs: number;
   /** The incarnations of the streams whose end the round did not reach. */
   readonly behind: readonly string[];
-  /** The lost deltas whose records it uploaded again. */
+  /** The lost deltas whose records it uploaded again, as far as their streams still exist. */
   readonly repaired: readonly string[];
 }
 
@@ -75,35 +78,41 @@ export async function applyDelta(
   delta: Delta | undefined,
 ): Promise<HistoryState> {
   const { name, number, stamp } = source;
-  const lost = [...before.lost];
-  if (number > before.sequence + 1) lost.push(`${stemOf('delta', before.sequence + 1)}-*`);
-  if (delta === undefined) lost.push(name);
-  const { pieces = [], erasures = [], catalogues = [], round } = delta ?? {};
+  const { pieces = [], erasures = [], catalogues = [], ends = {}, round } = delta ?? {};
   const streams = byIncarnation(before);
-  const ignored: string[] = [];
+  const ignored: Piece[] = [];
   for (const piece of pieces) {
     const stream = withStart(streams.get(piece.incarnation), piece, source);
     const extended = stream && (await withRecords(objects, stream, piece, source));
-    if (extended === undefined) ignored.push(piece.incarnation);
+    if (extended === undefined) ignored.push(piece);
     else streams.set(piece.incarnation, extended);
   }
   for (const { incarnation, ...erasure } of erasures) {
     const stream = streams.get(incarnation);
-    if (stream !== undefined)
+    if (stream !== undefined && !stream.erasures.some(({ id }) => id === erasure.id))
       streams.set(incarnation, { ...stream, erasures: [...stream.erasures, { uploadedMs: stamp, ...erasure }] });
   }
   for (const backlog of delta?.deleted ?? []) {
     const stream = streams.get(backlog.incarnation);
     if (stream !== undefined) streams.set(backlog.incarnation, withBacklog(stream, backlog));
   }
+  for (const incarnation of Object.keys(ends)) {
+    const stream = streams.get(incarnation);
+    // The stream was unknown at its deletion if its first delta was lost then.
+    if (stream !== undefined && !before.listed.includes(incarnation))
+      streams.set(incarnation, { deletedMs: catalogues.at(-1)?.takenMs ?? stamp, ...stream });
+  }
   let state: HistoryState = {
-    ...before,
+    ...withLossesBefore(before, source, delta !== undefined),
     sequence: Math.max(before.sequence, number),
     streams: [...streams.values()],
-    lost: lost.filter((each) => !round?.repaired.includes(each)),
     ...(erasures.length === 0 && timesAfter(before, source)),
   };
-  for (const catalogue of catalogues) state = withCatalogue(state, catalogue, name);
+  const wasLost = lossOf(before, source) !== undefined;
+  for (const catalogue of catalogues)
+    if (catalogue.index > state.catalogueIndex) state = withCatalogue(state, catalogue, name);
+    else if (wasLost) state = withEarlierCatalogue(state, catalogue, name);
+  state = withLossesAfter(state, source, { ignored, ends, repaired: round?.repaired ?? [] });
   const withTime = (each: string) => [each, completeMsOf(state, each) ?? null] as const;
   if (round === undefined && number > before.sequence) {
     // The round may never finish, and the recent upload must not make these streams look complete.
@@ -111,7 +120,7 @@ export async function applyDelta(
     return { ...state, behind: { ...state.behind, ...Object.fromEntries(unfinished) } };
   }
   if (round === undefined || number < before.sequence) return state;
-  const behind = [...round.behind, ...ignored].map(withTime);
+  const behind = [...round.behind, ...ignored.map(({ incarnation }) => incarnation)].map(withTime);
   const isSeeded = state.isSeeded || behind.every(([, completeMs]) => completeMs !== null);
   return { ...state, roundMs: round.startedMs, behind: Object.fromEntries(behind), isSeeded };
 }
@@ -134,7 +143,6 @@ export function withBacklog(stream: StreamState, { lastCounter, erasureIndex }: 
 
 function withCatalogue(state: HistoryState, catalogue: DeltaCatalogue, object: string): HistoryState {
   const { content, index, takenMs, digest, listed } = catalogue;
-  if (index <= state.catalogueIndex) return state;
   const [earlier, current] = [new Set(state.listed), new Set(listed)];
   const created = listed.filter((each) => !earlier.has(each)).map((each) => [each, null] as const);
   return {
@@ -147,6 +155,16 @@ function withCatalogue(state: HistoryState, catalogue: DeltaCatalogue, object: s
       earlier.has(stream.incarnation) && !current.has(stream.incarnation) ? { deletedMs: takenMs, ...stream } : stream,
     ),
   };
+}
+
+function withEarlierCatalogue(
+  state: HistoryState,
+  { content, takenMs, digest }: DeltaCatalogue,
+  object: string,
+): HistoryState {
+  const at = state.catalogues.findIndex((each) => each.takenMs > takenMs);
+  if (at === -1 || takenMs < (state.earliestMs ?? 0)) return state;
+  return { ...state, catalogues: state.catalogues.toSpliced(at, 0, { object, ...content, takenMs, digest }) };
 }
 
 /** Begins a run if the piece has a checkpoint beyond the stream's last record. */

@@ -1,7 +1,15 @@
 import type { Work } from '../../base/index.js';
 import { StreamMachine, without } from '../../machine/stream/index.js';
-import { decodeMembership, encodeCheckpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
+import {
+  type Checkpoint,
+  decodeMembership,
+  encodeCheckpoint,
+  type LogRecord,
+  sha256Hex,
+  tailAfter,
+} from '../../wire/index.js';
 import type { Generation } from './generation.js';
+import type { HistoryObjects } from './history-objects.js';
 import {
   type Chunk,
   chunkAfter,
@@ -81,7 +89,28 @@ async function expiredStream(generation: Generation, stream: StreamState, cutoff
 /** Replaces the records up to `index` with a checkpoint. The nodes deleted theirs long ago, so it is computed. */
 async function runAfter(generation: Generation, run: Run, index: number): Promise<Run> {
   const { objects } = generation;
-  let checkpoint = await objects.checkpoint(run.checkpoint);
+  const chunks: Chunk[] = [];
+  async function* dropping(): AsyncGenerator<LogRecord[]> {
+    for (const chunk of run.chunks) {
+      const count = index - chunk.before.index;
+      const dropped = count > 0 ? (await objects.records(chunk)).slice(0, count) : [];
+      const rest = chunkAfter(chunk, dropped);
+      if (rest.bytes > 0) chunks.push(rest);
+      yield dropped;
+    }
+  }
+  const checkpoint = await replayed(objects, await objects.checkpoint(run.checkpoint), dropping());
+  const extent = await generation.write('single', [encodeCheckpoint(checkpoint)]);
+  return { ...run, begin: checkpoint.before, chunks, checkpoint: extent };
+}
+
+/** Computes the checkpoint after the records that follow another one. */
+export async function replayed(
+  objects: HistoryObjects,
+  start: Checkpoint,
+  parts: AsyncIterable<readonly LogRecord[]>,
+): Promise<Checkpoint> {
+  let checkpoint = start;
   const machine = StreamMachine.decode(checkpoint.state);
   function* applying(records: readonly LogRecord[]): Work<void> {
     for (const record of records) {
@@ -91,17 +120,10 @@ async function runAfter(generation: Generation, run: Run, index: number): Promis
       yield;
     }
   }
-  const chunks: Chunk[] = [];
-  let { begin } = run;
-  for (const chunk of run.chunks) {
-    const count = index - chunk.before.index;
-    const dropped = count > 0 ? (await objects.records(chunk)).slice(0, count) : [];
-    await objects.sliced(applying(dropped));
-    const rest = chunkAfter(chunk, dropped);
-    if (count > 0) begin = rest.before;
-    if (rest.bytes > 0) chunks.push(rest);
+  for await (const records of parts) {
+    await objects.sliced(applying(records));
+    const last = records.at(-1);
+    if (last !== undefined) checkpoint = { ...checkpoint, before: tailAfter(last) };
   }
-  const state = await objects.sliced(machine.encodeInSteps());
-  const content = encodeCheckpoint({ ...checkpoint, before: begin, state });
-  return { ...run, begin, chunks, checkpoint: await generation.write('single', [content]) };
+  return { ...checkpoint, state: await objects.sliced(machine.encodeInSteps()) };
 }

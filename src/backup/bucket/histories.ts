@@ -5,6 +5,7 @@ import { HistoryObjects } from './history-objects.js';
 import type { Origin } from './history-state.js';
 import { EMPTY_VIEW, loadView } from './history-view.js';
 import { historyIdsIn, isKeyMismatch } from './lineage.js';
+import { withHeldErasures } from './losses.js';
 import { hadTakenOver, isBlank, missedUploads } from './succession.js';
 
 /** Lists the histories under a URL, oldest first. */
@@ -68,10 +69,12 @@ export async function recordSuccessor(
 
 async function loadAll(store: ObjectStore): Promise<LoadedHistory[]> {
   const all: LoadedHistory[] = [];
-  for (const id of await historyIdsIn(store)) {
+  // If one listing omitted a successor, its ancestor would be restored instead.
+  for (const id of new Set([...(await historyIdsIn(store)), ...(await historyIdsIn(store))])) {
     const objects = new HistoryObjects({ store }, id);
     try {
-      all.push({ objects, view: await loadView(objects) });
+      const view = await loadView(objects);
+      all.push({ objects, view: { ...view, state: withHeldErasures(view.state) } });
     } catch (error) {
       if (!isKeyMismatch(error)) throw error;
       all.push({ objects, view: EMPTY_VIEW, keyError: error });

@@ -5,7 +5,7 @@ import type { ObjectStore } from '../../objects/index.js';
 import { DeltaWriter } from './delta-writer.js';
 import { HistoryObjects } from './history-objects.js';
 import type { StreamState } from './history-state.js';
-import { isSweptBefore, loadView } from './history-view.js';
+import { damagesOf, isSweptBefore, loadView } from './history-view.js';
 import { pendingErasures } from './lineage.js';
 import { Maintenance, NO_REMOVALS } from './maintenance.js';
 
@@ -33,7 +33,8 @@ export async function eraseInHistory(store: ObjectStore, erasure: BucketErasure)
     ranges: [...counters.ranges()],
     ...(recurring && recurring.size > 0 && { recurring: { records: recurring.encode(), through: 0 } }),
   }));
-  await deltas.finish({ erasures });
+  // No cluster could upload this again, so it must not depend on one object.
+  for (let copy = 0; copy < 2; copy++) await deltas.finish({ erasures });
   if (!purges) return;
 
   const maintenance = new Maintenance({ store, utcMs, keepMs: 0, graceMs: 0 }, history);
@@ -44,8 +45,9 @@ export async function eraseInHistory(store: ObjectStore, erasure: BucketErasure)
     const stored = view.state.streams.flatMap((stream) => stream.erasures);
     if (stored.every((each) => each.id !== id || isSweptBefore(view, each.purgedIn))) return;
   }
-  const [damage] = maintenance.damages;
+  const [damage = damagesOf(objects, view)[0]?.message] = maintenance.damages;
   const message = 'the erasure is recorded, but its events are not yet deleted';
+  if (maintenance.refusal) throw new FlotillaError('BACKUP_UNAVAILABLE', `${message}: ${maintenance.refusal.message}`);
   if (damage !== undefined) throw new FlotillaError('DATA_LOSS', `${message}: ${damage}`);
   throw new FlotillaError('NOT_READY', `${message}, because a cluster is merging the backup: run the command again`);
 }

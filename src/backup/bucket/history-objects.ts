@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { runSliced, TimeSlicer } from '../../async/index.js';
-import { LIMITS, type Work } from '../../base/index.js';
+import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
 import type { ObjectStore } from '../../objects/index.js';
 import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../wire/index.js';
 import { corruptionError, openingChunk } from '../model/chunks.js';
@@ -16,10 +16,19 @@ export interface Bucket {
   readonly uniqueId?: () => string;
 }
 
+export interface ListedObject extends ObjectName {
+  readonly isArchived: boolean;
+}
+
+/** One reply does not prove that an object is missing or corrupt. */
+const READS = 3;
+
 /** Reads and writes the objects of one history. It has a cache, so create one for each task. */
 export class HistoryObjects {
   readonly id: string;
   readonly objectBytes: number;
+  /** The names of the objects that were found missing or corrupt. */
+  readonly unreadable = new Set<string>();
   private readonly bucket: Bucket;
   private readonly slices = new TimeSlicer();
   /** The bodies of objects that several streams share, least recently used first. */
@@ -46,15 +55,26 @@ export class HistoryObjects {
     return { name, kind, number, stamp, incarnation };
   }
 
-  async list(folder: 'log' | 'data'): Promise<ObjectName[]> {
+  async list(folder: 'log' | 'data'): Promise<ListedObject[]> {
     const listed = await this.bucket.store.list(`${this.id}/${folder}/`);
-    return listed.flatMap(({ key }) => parseName(key.slice(this.id.length + 1)) ?? []);
+    return listed.flatMap(({ key, isArchived = false }) => {
+      const name = parseName(key.slice(this.id.length + 1));
+      return name === undefined ? [] : { isArchived, ...name };
+    });
   }
 
   /** Large uploads are not compressed, because they occur when the node is busy. */
   async put({ name, kind }: ObjectName, header: object, body: readonly Uint8Array[] = []): Promise<void> {
     const key = `${this.id}/${name}`;
     await this.bucket.store.put(key, await encodeObject(key, header, body, kind !== 'upload'));
+  }
+
+  /** Rejects if the bucket refuses an upload. */
+  async checkWriting(utcMs: number): Promise<void> {
+    const probe = this.newName('single', 0, utcMs);
+    await this.put(probe, {});
+    // A bucket may lock young objects. No manifest refers to this one, so a sweep deletes it later.
+    await this.delete(probe.name).catch(() => undefined);
   }
 
   delete(name: string): Promise<void> {
@@ -64,11 +84,20 @@ export class HistoryObjects {
   /** Rejects with DATA_LOSS if the object is missing or corrupt. */
   async get<Header>(name: string): Promise<ObjectContent<Header>> {
     const key = `${this.id}/${name}`;
-    const bytes = await this.bucket.store.get(key);
-    if (bytes === undefined) throw this.missingError(name);
-    const content = await decodeObject(key, this.urlOf(name), bytes);
-    this.remember(name, content.body);
-    return content as ObjectContent<Header>;
+    for (let reads = this.unreadable.has(name) ? READS : 1; ; reads++)
+      try {
+        const bytes = await this.bucket.store.get(key);
+        if (bytes === undefined) throw this.missingError(name);
+        const content = await decodeObject(key, this.urlOf(name), bytes);
+        this.remember(name, content.body);
+        return content as ObjectContent<Header>;
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || !['DATA_LOSS', 'BACKUP_KEY_MISMATCH'].includes(error.code))
+          throw error;
+        if (reads < READS) continue;
+        this.unreadable.add(name);
+        throw error;
+      }
   }
 
   async read({ object, offset, bytes }: Extent): Promise<Buffer> {

@@ -8,38 +8,46 @@ import {
   type LogTail,
   tailAfter,
 } from '../../wire/index.js';
-import type { Span } from '../model/chunks.js';
+import { initialCheckpoint, type Span } from '../model/chunks.js';
 import type { HistoryObjects } from './history-objects.js';
-import type { HistoryState, Run, StoredCatalogue } from './history-state.js';
+import { runAt, type StoredCatalogue, streamIn } from './history-state.js';
 import { type HistoryView, loadView } from './history-view.js';
+import { RedundantReader } from './redundant-reader.js';
 
 /** Reads data by its position, so that a long restore continues if a running cluster replaces the objects. */
 export class HistoryReader {
+  /** Describes the missing and corrupt objects whose data was rebuilt from others. */
+  readonly bypassed = new Set<string>();
   private readonly objects: HistoryObjects;
-  private view: HistoryView;
+  private reader: RedundantReader;
 
   constructor(objects: HistoryObjects, view: HistoryView) {
     this.objects = objects;
-    this.view = view;
+    this.reader = this.readerOf(view);
   }
 
   catalogue({ digest }: StoredCatalogue): Promise<CatalogueCopy> {
-    return this.read(async ({ catalogues }) => {
-      const stored = catalogues.findLast((each) => each.digest === digest);
-      return stored && (JSON.parse((await this.objects.read(stored)).toString()) as CatalogueCopy);
+    return this.read(async (reader) => {
+      const stored = reader.view.state.catalogues.findLast((each) => each.digest === digest);
+      return stored && (JSON.parse((await reader.catalogue(stored)).toString()) as CatalogueCopy);
     });
   }
 
   checkpoint(incarnation: string, begin: LogTail): Promise<Checkpoint> {
-    return this.read(async (state) => {
-      const run = runAt(state, incarnation, begin);
-      return run?.begin.index === begin.index ? await this.objects.checkpoint(run.checkpoint) : undefined;
+    return this.read(async (reader) => {
+      const stream = streamIn(reader.view.state, incarnation);
+      const run = stream && runAt(stream, begin);
+      return stream && run?.begin.index === begin.index ? await reader.checkpoint(stream, run) : undefined;
+    }).catch((error: unknown) => {
+      if (!isDataLoss(error) || begin.index > 0) throw error;
+      this.bypassed.add(error.message);
+      return initialCheckpoint(incarnation);
     });
   }
 
   async *records(incarnation: string, { before, tail }: Span): AsyncGenerator<LogRecord[], void, undefined> {
     for (let after = before; after.index < tail.index; ) {
-      const found = await this.read((state) => this.recordsAfter(state, incarnation, after));
+      const found = await this.read((reader) => this.recordsAfter(reader, incarnation, after));
       const records = found.slice(0, tail.index - after.index);
       const last = records.at(-1);
       after = last === undefined ? tail : tailAfter(last);
@@ -48,23 +56,25 @@ export class HistoryReader {
   }
 
   private async recordsAfter(
-    state: HistoryState,
+    reader: RedundantReader,
     incarnation: string,
     after: LogTail,
   ): Promise<LogRecord[] | undefined> {
-    const chunks = runAt(state, incarnation, after)?.chunks ?? [];
+    const stream = streamIn(reader.view.state, incarnation);
+    if (stream === undefined) return undefined;
+    const chunks = runAt(stream, after)?.chunks ?? [];
     const chunk = chunks[firstWhere(chunks, ({ tail }) => tail.index > after.index)];
     if (chunk === undefined) return undefined;
-    const records = (await this.objects.records(chunk)).slice(after.index - chunk.before.index);
+    const records = (await reader.records(stream, chunk)).slice(after.index - chunk.before.index);
     return records[0] !== undefined && follows(after, records[0]) ? records : undefined;
   }
 
   /** `find` returns undefined if the state no longer has the data. */
-  private async read<Result>(find: (state: HistoryState) => Promise<Result | undefined>): Promise<Result> {
+  private async read<Result>(find: (reader: RedundantReader) => Promise<Result | undefined>): Promise<Result> {
     for (;;) {
-      const { view } = this;
+      const { view } = this.reader;
       try {
-        const result = await find(view.state);
+        const result = await find(this.reader);
         if (result !== undefined) return result;
         const message = `data in ${this.objects.urlOf('')} expired while it was being read: run the command again`;
         throw new FlotillaError('POSITION_REMOVED', message);
@@ -72,12 +82,12 @@ export class HistoryReader {
         if (!isDataLoss(error)) throw error;
         const latest = await loadView(this.objects, view);
         if (latest.manifests.at(-1)?.name === view.manifests.at(-1)?.name) throw error;
-        this.view = latest;
+        this.reader = this.readerOf(latest);
       }
     }
   }
-}
 
-function runAt({ streams }: HistoryState, incarnation: string, { index }: LogTail): Run | undefined {
-  return streams.find((each) => each.incarnation === incarnation)?.runs.findLast(({ begin }) => begin.index <= index);
+  private readerOf(view: HistoryView): RedundantReader {
+    return new RedundantReader(this.objects, view, ({ message }) => this.bypassed.add(message));
+  }
 }

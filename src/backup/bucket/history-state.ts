@@ -7,7 +7,14 @@ import {
   mergeRanges,
   type RecurringErasure,
 } from '../../machine/stream/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import {
+  type CatalogueCopy,
+  EMPTY_LOG_TAIL,
+  type LogRecord,
+  type LogTail,
+  sha256Hex,
+  tailAfter,
+} from '../../wire/index.js';
 import { type BackupGap, gapOf } from '../model/chunk-builder.js';
 import type { Span } from '../model/chunks.js';
 
@@ -102,6 +109,20 @@ export interface HistoryState {
   readonly clockReset?: { readonly fromMs: number; readonly toMs: number };
   /** The missing or corrupt deltas whose records no writer has uploaded again. */
   readonly lost: readonly string[];
+  /** The details of those, and the losses that no upload could repair. Release 0.4.0 ignores them. */
+  readonly losses?: readonly Loss[];
+}
+
+/** A delta that cannot be read, or a gap in the sequence. */
+export interface Loss {
+  readonly name: string;
+  readonly gap?: readonly [first: number, last: number];
+  readonly noticedMs: number;
+  /** The incarnations of the streams that may lack records. */
+  readonly streams: readonly string[];
+  /** The deltas that could not be applied in full, and the erasures in them. */
+  readonly held: readonly string[];
+  readonly erasures: readonly (StoredErasure & { readonly incarnation: string })[];
 }
 
 export const EMPTY_STATE: HistoryState = {
@@ -143,6 +164,18 @@ export function tailOfStream({ runs }: StreamState): LogTail {
 
 export function byIncarnation({ streams }: HistoryState): Map<string, StreamState> {
   return new Map(streams.map((stream) => [stream.incarnation, stream]));
+}
+
+export function streamIn({ streams }: HistoryState, incarnation: string): StreamState | undefined {
+  return streams.find((each) => each.incarnation === incarnation);
+}
+
+export function runAt({ runs }: StreamState, { index }: LogTail): Run | undefined {
+  return runs.findLast(({ begin }) => begin.index <= index);
+}
+
+export function digestOf({ streams, accounts }: CatalogueCopy): string {
+  return sha256Hex(Buffer.from(JSON.stringify([streams, accounts])));
 }
 
 export function extentsOfStream({ runs }: StreamState): Extent[] {

@@ -1,7 +1,8 @@
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
 import { applyDelta, type Delta } from './deltas.js';
-import type { HistoryObjects } from './history-objects.js';
-import { EMPTY_STATE, type Manifest, type Origin } from './history-state.js';
+import type { HistoryObjects, ListedObject } from './history-objects.js';
+import { EMPTY_STATE, type HistoryState, type Loss, type Manifest, type Origin } from './history-state.js';
+import { heldDeltasOf, lastingLossesOf } from './losses.js';
 import { type ObjectName, restartOf } from './object-names.js';
 
 /** A history as one listing showed it: the newest manifest, and the deltas that it has not absorbed. */
@@ -16,6 +17,8 @@ export interface HistoryView extends Manifest {
   /** The deltas that `state` includes besides the manifest's, and the size of their bodies. */
   readonly deltas: readonly ObjectName[];
   readonly deltaBytes: number;
+  /** The deltas that the manifest has applied as far as possible, but not absorbed. */
+  readonly held: ReadonlySet<string>;
 }
 
 export const EMPTY_VIEW: HistoryView = {
@@ -27,7 +30,10 @@ export const EMPTY_VIEW: HistoryView = {
   isRepeat: true,
   deltas: [],
   deltaBytes: 0,
+  held: new Set(),
 };
+
+const RELISTINGS = 3;
 
 /** Reads only the objects that `known` lacks. It applies no more deltas once their size reaches `maxDeltaBytes`. */
 export async function loadView(
@@ -35,13 +41,47 @@ export async function loadView(
   known = EMPTY_VIEW,
   maxDeltaBytes = Number.POSITIVE_INFINITY,
 ): Promise<HistoryView> {
-  for (let listing = await objects.list('log'); ; ) {
+  for (let listing = await listLog(objects, known); ; ) {
     const view = await viewOfListing(objects, listing, known, maxDeltaBytes);
     if (view.skipped.length + view.state.lost.length === 0) return view;
     // Listed objects can also be missing because a merge has replaced them since.
-    listing = await objects.list('log');
-    if (listing.findLast(({ kind }) => kind === 'manifest')?.name === view.manifests.at(-1)?.name) return view;
+    listing = await listLog(objects);
+    if (newestManifestIn(listing) === view.manifests.at(-1)?.name) return view;
   }
+}
+
+/** Reads a history as if the manifests from `generation` on had not been written. */
+export async function loadViewBefore(objects: HistoryObjects, generation: number): Promise<HistoryView> {
+  const listing = (await listLog(objects)).filter(({ kind, number }) => kind !== 'manifest' || number < generation);
+  return await viewOfListing(objects, listing, EMPTY_VIEW, Number.POSITIVE_INFINITY);
+}
+
+/**
+ * Trusts a listing that has all known objects. Otherwise it combines two that end with the same manifest, because
+ * nothing else would reveal an omitted last delta.
+ */
+export async function listLog(objects: HistoryObjects, known = EMPTY_VIEW): Promise<ListedObject[]> {
+  let earlier = await objects.list('log');
+  if (hasAllOf(earlier, known)) return earlier;
+  let later = await objects.list('log');
+  for (let tries = 0; newestManifestIn(earlier) !== newestManifestIn(later); tries++) {
+    // A busy cluster can merge faster than a long listing ends.
+    if (tries === RELISTINGS) return later;
+    [earlier, later] = [later, await objects.list('log')];
+  }
+  const byName = new Map([...earlier, ...later].map((each) => [each.name, each]));
+  return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function newestManifestIn(listing: readonly ObjectName[]): string | undefined {
+  return listing.findLast(({ kind }) => kind === 'manifest')?.name;
+}
+
+/** False also if the view is empty, and so confirms nothing. */
+function hasAllOf(listing: readonly ObjectName[], { manifests, deltas, absorbed }: HistoryView): boolean {
+  const listed = new Set(listing.map(({ name }) => name));
+  const known = [...absorbed, ...[...manifests, ...deltas].map(({ name }) => name)];
+  return known.length > 0 && known.every((name) => listed.has(name)) && listing.some(({ kind }) => kind === 'history');
 }
 
 async function viewOfListing(
@@ -91,7 +131,14 @@ export async function withDelta(
   bytes: number,
 ): Promise<HistoryView> {
   const state = await applyDelta(objects, view.state, name, delta);
-  return { ...view, state, deltas: [...view.deltas, name], deltaBytes: view.deltaBytes + bytes };
+  const deltaBytes = view.deltaBytes + (view.held.has(name.name) ? 0 : bytes);
+  return { ...view, state, deltas: [...view.deltas, name], deltaBytes };
+}
+
+/** The deltas for which a new manifest would make a difference. */
+export function unmergedDeltasOf({ deltas, held, state }: HistoryView): ObjectName[] {
+  const stillHeld = heldDeltasOf(state);
+  return deltas.filter(({ name }) => !held.has(name) || !stillHeld.has(name));
 }
 
 /** Reads only the object that starts a history. */
@@ -100,7 +147,10 @@ export async function loadOrigin(objects: HistoryObjects): Promise<HistoryView['
   return await readOrigin(objects, names);
 }
 
-async function readOrigin(objects: HistoryObjects, names: readonly ObjectName[]): Promise<HistoryView['origin']> {
+export async function readOrigin(
+  objects: HistoryObjects,
+  names: readonly ObjectName[],
+): Promise<HistoryView['origin']> {
   for (const { name, stamp } of names) {
     const content = await unlessDataLoss(objects.get<Origin>(name));
     if (content !== undefined) return { createdMs: stamp, ...content.header };
@@ -112,7 +162,8 @@ async function readNewest(objects: HistoryObjects, manifests: readonly ObjectNam
   const skipped: string[] = [];
   for (const { name } of manifests.toReversed()) {
     const content = await unlessDataLoss(objects.get<Manifest>(name));
-    if (content !== undefined) return { ...EMPTY_VIEW, ...content.header, skipped };
+    if (content !== undefined)
+      return { ...EMPTY_VIEW, ...content.header, skipped, held: heldDeltasOf(content.header.state) };
     skipped.push(name);
   }
   return { ...EMPTY_VIEW, skipped };
@@ -129,7 +180,33 @@ export function isSweptBefore({ manifests }: HistoryView, generation: number | u
   return oldest.number >= generation && next.number > generation;
 }
 
+/** Only the generation before the newest is sure to have all its objects, and the deltas after it. */
+export function hasLostManifests(view: HistoryView): boolean {
+  return (view.manifests.at(-1 - view.skipped.length)?.number ?? 0) < generationOf(view) - 1;
+}
+
+export interface Damage {
+  readonly message: string;
+  /** The incarnations of the streams that may lack records. If absent, anything may be affected. */
+  readonly streams?: readonly string[];
+}
+
 /** Describes the corruption that is known without reading any data. */
-export function damagesOf(objects: HistoryObjects, view: HistoryView): string[] {
-  return [...view.skipped, ...view.state.lost].map((name) => `${objects.urlOf(name)} is missing or corrupt`);
+export function damagesOf(objects: HistoryObjects, view: HistoryView): Damage[] {
+  const { skipped, state } = view;
+  const messageOf = (name: string): string => `${objects.urlOf(name)} is missing or corrupt`;
+  return [
+    ...skipped.map((name) => ({ message: messageOf(name), ...(!hasLostManifests(view) && { streams: [] }) })),
+    ...state.lost.map((name) => ({ message: messageOf(name) })),
+    ...lastingLossesOf(state).map((loss) => ({
+      message: `${messageOf(loss.name)}, so ${streamsText(loss, state)} may lack events`,
+      streams: loss.streams,
+    })),
+  ];
+}
+
+function streamsText({ streams }: Loss, state: HistoryState): string {
+  const named = state.streams.find(({ incarnation }) => streams.includes(incarnation));
+  const others = streams.length > 1 ? ` and ${streams.length - 1} more` : '';
+  return (named === undefined ? 'a deleted stream' : `the deleted stream ${named.name}`) + others;
 }

@@ -5,15 +5,14 @@ import {
   decodeCheckpoint,
   isSamePosition,
   type LogTail,
-  sha256Hex,
 } from '../../wire/index.js';
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
 import type { BackupSource, TimedCatalogue } from './backup-source.js';
 import { DeltaWriter, type NewPiece } from './delta-writer.js';
 import { type RoundReport, withBacklog } from './deltas.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
-import { byIncarnation, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
-import { EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
+import { byIncarnation, digestOf, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
+import { damagesOf, EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
 import { historyIdsIn, siblingsOf } from './lineage.js';
 import { type ObjectName, restartOf } from './object-names.js';
 
@@ -88,7 +87,7 @@ export class HistoryWriter {
   async check(recorded: ReadonlyMap<string, number>): Promise<void> {
     this.quietMs = Number.NEGATIVE_INFINITY;
     const objects = new HistoryObjects(this.bucket, this.id);
-    const view = await loadView(objects, this.view);
+    const view = await loadView(objects, damagesOf(objects, this.view).length > 0 ? EMPTY_VIEW : this.view);
     const stored = byIncarnation(view.state);
     const isMissing = ([incarnation, index]: [string, number]): boolean => {
       const stream = stored.get(incarnation);
@@ -185,7 +184,7 @@ export class HistoryWriter {
       return view.origin === undefined ? { ...view, origin: (await this.putOrigin(objects)).origin } : view;
     const listing = await objects.list('log');
     if (!listing.some(({ kind }) => kind === 'manifest' || kind === 'delta')) {
-      const origins = listing.filter(({ kind }) => kind === 'history');
+      const origins: ObjectName[] = listing.filter(({ kind }) => kind === 'history');
       if (origins.length === 0) origins.push((await this.putOrigin(objects)).name);
       for (const origin of origins) await objects.put(restartOf(origin), {});
     }
@@ -241,10 +240,6 @@ function reportOf(
     behind,
     repaired: incomplete.length === 0 ? state.lost : [],
   };
-}
-
-function digestOf({ streams, accounts }: CatalogueCopy): string {
-  return sha256Hex(Buffer.from(JSON.stringify([streams, accounts])));
 }
 
 /** Adds the versions that the bucket lacks, and describes the one that is then the newest. */

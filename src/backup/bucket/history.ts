@@ -1,6 +1,6 @@
 import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
 import { Ancestry, type RecurringErasure } from '../../machine/stream/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
+import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
 import {
   batchesOf,
   type CatalogueCopy,
@@ -24,7 +24,7 @@ import {
   type StreamState,
   tailOfRun,
 } from './history-state.js';
-import { damagesOf, type HistoryView } from './history-view.js';
+import { type Damage, damagesOf, type HistoryView } from './history-view.js';
 import { counterSetOf, erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.js';
 import { clusterOfHistory } from './object-names.js';
 
@@ -93,6 +93,8 @@ export interface BackedUpRun {
 
 interface HistoryContents {
   readonly catalogue: CatalogueCopy;
+  /** Set if the list of streams is lost. `catalogue` then has no accounts. */
+  readonly damage: Error | undefined;
   /** The last time at which the cluster is known to have had these accounts. */
   readonly takenMs: number;
   readonly streams: readonly { readonly listed: CopiedStream; readonly backup: BackedUpStream }[];
@@ -120,6 +122,9 @@ export class History {
   readonly missedStreams: readonly string[];
   /** A time by which its cluster existed. */
   readonly startedMs: number;
+  /** The same as `damages`, with the streams that each affects. */
+  readonly scopedDamages: readonly Damage[];
+  private readonly objects: HistoryObjects;
   private readonly state: HistoryState;
   private readonly reader: HistoryReader;
 
@@ -135,11 +140,16 @@ export class History {
     this.missedStreams = missedStreams;
     this.startedMs = state.catalogues[0]?.takenMs ?? 0;
     this.reader = new HistoryReader(objects, view);
-    this.damages = [
-      ...(origin ? [] : [keyError?.message ?? `${objects.urlOf('log/history-*')} is missing or corrupt`]),
-      // A successor's lost objects may have held erasures.
-      ...[{ objects, view }, ...successors].flatMap((each) => damagesOf(each.objects, each.view)),
+    this.objects = objects;
+    this.scopedDamages = [
+      ...(origin ? [] : [{ message: keyError?.message ?? `${objects.urlOf('log/history-*')} is missing or corrupt` }]),
+      ...damagesOf(objects, view),
+      // A successor's lost records may have held erasures of any stream.
+      ...successors
+        .flatMap((each) => damagesOf(each.objects, each.view))
+        .map((each) => (each.streams?.length ? { message: each.message } : each)),
     ];
+    this.damages = this.scopedDamages.map(({ message }) => message);
     this.streams = state.streams.map((stream) => this.streamOf(id, stream, successors));
     this.summary = {
       id,
@@ -157,6 +167,15 @@ export class History {
     this.latest = latest ?? this.summary;
   }
 
+  /** Describes the missing and corrupt objects whose data has been rebuilt from others. */
+  get bypassed(): ReadonlySet<string> {
+    return this.reader.bypassed;
+  }
+
+  checkWriting(): Promise<void> {
+    return this.objects.checkWriting(Date.now());
+  }
+
   /** Returns the streams and accounts at a time, or the oldest ones if the backup began later. */
   async contentsAt(throughMs = Number.POSITIVE_INFINITY): Promise<HistoryContents> {
     const { catalogues } = this.state;
@@ -169,14 +188,29 @@ export class History {
       const code = this.damages.length > 0 ? 'DATA_LOSS' : 'INVALID_ARGUMENT';
       throw new FlotillaError(code, `history ${this.summary.id} has no list of streams: ${why}`);
     }
-    const catalogue = await this.reader.catalogue(stored);
+    let damage: Error | undefined;
+    const catalogue = await this.reader.catalogue(stored).catch(async (error: unknown): Promise<CatalogueCopy> => {
+      if (!isDataLoss(error)) throw error;
+      damage = error;
+      const streams = await this.inferStreams(at, throughMs);
+      // An older version's accounts may have been revoked.
+      return {
+        clusterId: this.summary.clusterId,
+        index: 0,
+        confirmed: true,
+        streams,
+        accounts: { apiKeys: [], users: [] },
+      };
+    });
+    const following = next && ((await this.listedIn(at + 1)) ?? (await this.inferStreams(at + 1, throughMs)));
     const backups = new Map(this.streams.map((stream) => [stream.incarnation, stream]));
     const byName = new Map(catalogue.streams.map((listed) => [listed.name.toLowerCase(), listed]));
     // A stream is listed only by the round after its creation, but its events show that it existed.
-    for (const listed of next === undefined ? [] : (await this.reader.catalogue(next)).streams) {
+    for (const listed of following ?? []) {
       const name = listed.name.toLowerCase();
       if (byName.get(name)?.incarnation === listed.incarnation) continue;
-      if (await hasOwnEventBy(backups.get(listed.incarnation), throughMs)) byName.set(name, listed);
+      const existed = await unlessDataLoss(hasOwnEventBy(backups.get(listed.incarnation), throughMs));
+      if (existed ?? !byName.has(name)) byName.set(name, listed);
     }
     const all = [...byName.values()];
     const streams = all.flatMap((listed) => {
@@ -187,7 +221,30 @@ export class History {
     // Each round compares the accounts, but uploads them only if they have changed.
     const isCurrent = stored === catalogues.at(-1) && this.damages.length === 0;
     const takenMs = Math.max(stored.takenMs, isCurrent ? Math.min(this.state.roundMs ?? 0, throughMs) : 0);
-    return { catalogue, takenMs, streams, missing };
+    return { catalogue, damage, takenMs, streams, missing };
+  }
+
+  private async listedIn(at: number): Promise<readonly CopiedStream[] | undefined> {
+    const stored = this.state.catalogues[at];
+    return stored && (await unlessDataLoss(this.reader.catalogue(stored)))?.streams;
+  }
+
+  /** Derives a lost list from the versions around it, and from the streams that had events by `throughMs`. */
+  private async inferStreams(at: number, throughMs: number): Promise<CopiedStream[]> {
+    const { catalogues, listed } = this.state;
+    const [earlier = [], later = []] = [await this.listedIn(at - 1), await this.listedIn(at + 1)];
+    const known = new Map([...earlier, ...later].map((each) => [each.incarnation, each]));
+    const certain = new Set(at === catalogues.length - 1 ? listed : earlier.map(({ incarnation }) => incarnation));
+    const found: CopiedStream[] = [];
+    for (const stream of this.streams) {
+      const { name, incarnation, deletedMs = Number.POSITIVE_INFINITY } = stream;
+      if (deletedMs <= (catalogues[at]?.takenMs ?? 0)) continue;
+      const isOlder =
+        certain.has(incarnation) || stream.uploadedMs <= throughMs || (at === 0 && stream.ancestry.forks.length > 0);
+      if (isOlder || ((await unlessDataLoss(hasOwnEventBy(stream, throughMs))) ?? true))
+        found.push(known.get(incarnation) ?? { name, incarnation, actorIds: [] });
+    }
+    return found;
   }
 
   /** Reads all data, and describes each corrupt or missing object. */
@@ -209,7 +266,7 @@ export class History {
         await reader.checkpoint(incarnation, begin).catch(note);
         for (const chunk of chunks) await read(reader.records(incarnation, chunk)).catch(note);
       }
-    return [...damages];
+    return [...new Set([...damages, ...reader.bypassed])];
   }
 
   private streamOf(id: string, stream: StreamState, successors: readonly LoadedHistory[]): BackedUpStream {

@@ -1,12 +1,25 @@
-import { LIMITS } from '../../base/index.js';
+import { type FlotillaError, LIMITS } from '../../base/index.js';
+import type { CatalogueCopy } from '../../wire/index.js';
+import { audit, objectsOf } from './audit.js';
 import { emptied, expired, hasExpired, withFewerBegins } from './expiry.js';
 import { Generation } from './generation.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
 import type { HistoryState, StoredErasure, StreamState } from './history-state.js';
-import { EMPTY_VIEW, generationOf, type HistoryView, isSweptBefore, loadView } from './history-view.js';
+import {
+  damagesOf,
+  EMPTY_VIEW,
+  generationOf,
+  type HistoryView,
+  hasLostManifests,
+  isSweptBefore,
+  loadView,
+  unmergedDeltasOf,
+} from './history-view.js';
+import { heldDeltasOf, isExpiredLoss } from './losses.js';
 import { merged } from './merging.js';
 import { purged } from './purging.js';
-import { objectsOf, sweep } from './sweep.js';
+import { type Repairs, repaired } from './repair.js';
+import { sweep } from './sweep.js';
 
 /** What may be removed from a history now. */
 export interface Removals {
@@ -30,11 +43,19 @@ export interface MaintenanceOptions extends Bucket {
 export class Maintenance {
   private readonly options: MaintenanceOptions;
   private readonly id: string;
-  private swept = { generation: -1, atMs: 0 };
-  private missing: readonly string[] = [];
-  /** The corruption that the last merge met, and that which stopped the last purge or expiry. */
-  private unmerged: readonly string[] = [];
+  private audited = { generation: -1, atMs: 0 };
+  /** Since when every audit has found a problem. */
+  private troubledMs: number | undefined;
+  /** The objects that the next audit reads, because they could not be read before. */
+  private suspects: ReadonlySet<string> = new Set();
+  private damaged: readonly string[] = [];
+  private archived: readonly string[] = [];
+  /** A generation that cannot be swept until another manifest follows. */
+  private unsweepable: number | undefined;
+  /** Set if corruption or a held delta stopped the last purge or expiry. */
   private blocked: { readonly damages: readonly string[]; readonly untilMs: number } | undefined;
+  /** Why the last sweep could not delete an object. */
+  refusal: FlotillaError | undefined;
 
   constructor(options: MaintenanceOptions, id: string) {
     this.options = options;
@@ -42,17 +63,34 @@ export class Maintenance {
   }
 
   get damages(): string[] {
-    return [...new Set([...this.missing, ...this.unmerged, ...(this.blocked?.damages ?? [])])];
+    return [...new Set([...this.damaged, ...(this.blocked?.damages ?? [])])];
+  }
+
+  /** The problems with the bucket's settings, each with a remedy. */
+  get problems(): string[] {
+    const { archived, refusal } = this;
+    const problems: string[] = [];
+    if (archived.length > 0)
+      problems.push(
+        `a restore cannot read archived objects, and the backup has ${archived.length}, such as ${archived[0]}. ` +
+          'Move them back to a standard storage class, and remove the lifecycle rule',
+      );
+    if (refusal !== undefined)
+      problems.push(
+        `${refusal.message}. Erased events stay until the bucket's locks and permissions allow deleting them`,
+      );
+    return problems;
   }
 
   hasRemovals({ state }: HistoryView, removals: Removals): boolean {
     if (this.blocked !== undefined && this.options.utcMs() < this.blocked.untilMs) return false;
     if (isObsolete(state, removals) || hasExpired(state, removals.cutoffMs)) return true;
+    if (state.losses?.some((loss) => isExpiredLoss(loss, state, removals.cutoffMs))) return true;
     return state.streams.some((stream) => removals.due(stream, state).length > 0);
   }
 
-  /** Makes no request if `known` shows nothing to do. Returns the view afterwards. */
-  async run(known: HistoryView, removals: Removals): Promise<HistoryView> {
+  /** Makes no request if `known` shows nothing to do. `catalogue` replaces a damaged copy. Returns the new view. */
+  async run(known: HistoryView, removals: Removals, catalogue?: CatalogueCopy): Promise<HistoryView> {
     let view = known;
     let hasRemoved = false;
     // The number of passes is limited, so that a steady backlog does not postpone the sweep.
@@ -60,23 +98,26 @@ export class Maintenance {
       const removes: boolean = this.hasRemovals(view, removals);
       // Removed data can be deleted only once another manifest follows.
       if (!removes && !hasRemoved && !this.needsManifest(view)) break;
-      if (hasLostManifests(view)) return view;
+      // A manifest that lacks data would cause that data to be deleted.
+      if (hasLostManifests(view)) break;
       view = await this.writeManifest(view, removes ? removals : NO_REMOVALS);
       hasRemoved = removes;
     }
-    return await this.sweepIfDue(view);
+    return await this.auditIfDue(view, catalogue);
   }
 
   private needsManifest(view: HistoryView): boolean {
     const { utcMs, graceMs, objectBytes = LIMITS.backupObjectBytes } = this.options;
-    const { deltas, deltaBytes, manifests, isRepeat, skipped } = view;
+    const { deltaBytes, manifests, isRepeat, skipped } = view;
+    const deltas = unmergedDeltasOf(view);
+    if (this.unsweepable === generationOf(view)) return true;
     if (skipped.length > 0 || deltas.length >= LIMITS.backupDeltas || deltaBytes >= objectBytes) return true;
     if (deltas.length > 0) return deltas.some(({ stamp }) => utcMs() - stamp >= LIMITS.backupDeltaAgeMs);
     const hasRivals = manifests.filter(({ number }) => number >= generationOf(view) - 1).length > 2;
     return (!isRepeat || hasRivals) && utcMs() - (manifests.at(-1)?.stamp ?? 0) >= graceMs;
   }
 
-  private async writeManifest({ origin }: HistoryView, removals: Removals): Promise<HistoryView> {
+  private async writeManifest({ origin }: HistoryView, removals: Removals, repairs?: Repairs): Promise<HistoryView> {
     const { utcMs, keepMs } = this.options;
     const objects = new HistoryObjects(this.options, this.id);
     // The deltas are read again, so that a corrupt one is left out and its records are uploaded again.
@@ -85,9 +126,11 @@ export class Maintenance {
     const generation = new Generation(objects, generationOf(view) + 1, utcMs);
     // `isSweptBefore` needs an earlier manifest, whose deletion shows that a purge is complete.
     const removes = generation.number > 1 && this.hasRemovals(view, removals);
-    let state = removes ? await withRemovals(generation, view.state, removals) : view.state;
+    let state = repairs === undefined ? view.state : await repaired(generation, view, repairs);
+    if (state === undefined) return await loadView(objects, view);
+    if (removes) state = await withRemovals(generation, state, removals);
     const blocking = [...generation.damages];
-    const isRepeat = !removes && view.deltas.length + view.skipped.length === 0;
+    const isRepeat = !removes && repairs === undefined && unmergedDeltasOf(view).length + view.skipped.length === 0;
     if (!isRepeat) state = await merged(generation, state, removes);
     if (generation.damages.size > 0) {
       // Objects also disappear if another writer has replaced them.
@@ -98,32 +141,51 @@ export class Maintenance {
       ...withFewerBegins(stream, keepMs),
       erasures: stream.erasures.filter(({ purgedIn }) => !isSweptBefore(view, purgedIn)),
     }));
-    const absorbed = [...view.absorbed, ...view.deltas.map(({ name }) => name)];
+    const held = heldDeltasOf(state);
+    const absorbed = [...view.absorbed, ...view.deltas.flatMap(({ name }) => (held.has(name) ? [] : name))];
     await generation.commit({ state: { ...state, streams }, absorbed, isRepeat });
-    if (!isRepeat) this.unmerged = [...generation.damages];
+    this.suspects = new Set([...this.suspects, ...objects.unreadable]);
     if (removes)
-      this.blocked = blocking.length === 0 ? undefined : { damages: blocking, untilMs: utcMs() + LIMITS.backupAuditMs };
+      this.blocked =
+        blocking.length + held.size === 0 ? undefined : { damages: blocking, untilMs: utcMs() + LIMITS.backupAuditMs };
     return await loadView(objects, view);
   }
 
-  private async sweepIfDue(view: HistoryView): Promise<HistoryView> {
+  /** Finds damage, repairs it while the replaced objects still exist, and only then deletes those. */
+  private async auditIfDue(known: HistoryView, catalogue: CatalogueCopy | undefined): Promise<HistoryView> {
     const { utcMs, graceMs } = this.options;
     const atMs = utcMs();
-    const generation = view.manifests.findLast(({ stamp }) => atMs - stamp >= graceMs)?.number ?? 0;
-    if (generation === this.swept.generation && atMs - this.swept.atMs < LIMITS.backupAuditMs) return view;
     const objects = new HistoryObjects(this.options, this.id);
-    const missing = await sweep(objects, view, generation);
-    const latest = await loadView(objects, view);
+    const generation = known.manifests.findLast(({ stamp }) => atMs - stamp >= graceMs)?.number ?? 0;
+    const isDamaged = (view: HistoryView): boolean => damagesOf(objects, view).length + this.suspects.size > 0;
+    const wasDamaged = isDamaged(known);
+    if (wasDamaged) this.troubledMs ??= atMs;
+    if (generation === this.audited.generation && Math.abs(atMs - this.audited.atMs) < this.auditPauseMs())
+      return known;
+    const audited = wasDamaged ? await loadView(objects, { ...EMPTY_VIEW, origin: known.origin }) : known;
+    const { listing, damages, archived } = await audit(objects, audited, this.suspects);
+    this.archived = archived.map((name) => objects.urlOf(name));
+    const repairs = { objects: new Set(damages.keys()), catalogue };
+    const current = damages.size === 0 ? audited : await this.writeManifest(audited, NO_REMOVALS, repairs);
+    const result = hasLostManifests(current) ? undefined : await sweep(objects, audited, listing, generation);
+    this.refusal = result?.kind === 'refused' ? result.error : undefined;
+    this.unsweepable = result?.kind === 'skipped' ? generation : undefined;
+    const latest = await loadView(objects, current);
     const used = objectsOf(latest.state);
-    this.missing = missing.filter((name) => used.has(name)).map((name) => objects.missingError(name).message);
-    this.swept = { generation, atMs };
+    for (const name of damages.keys()) if (!used.has(name)) damages.delete(name);
+    this.suspects = new Set(damages.keys());
+    this.damaged = [...damages.values()];
+    if (this.troubledMs !== undefined && !isDamaged(latest)) this.blocked = undefined;
+    this.troubledMs = isDamaged(latest) || this.problems.length > 0 ? (this.troubledMs ?? atMs) : undefined;
+    this.audited = { generation, atMs };
     return latest;
   }
-}
 
-/** Nothing may be written then, because an empty manifest would cause all data to be deleted. */
-function hasLostManifests({ manifests, skipped }: HistoryView): boolean {
-  return manifests.length > 1 && skipped.length === manifests.length;
+  /** A problem is checked again at once, and then after pauses that double. */
+  private auditPauseMs(): number {
+    if (this.troubledMs === undefined) return LIMITS.backupAuditMs;
+    return Math.min(this.audited.atMs - this.troubledMs, LIMITS.backupRecheckMs);
+  }
 }
 
 function isObsolete({ catalogues, uploadedMs = 0 }: HistoryState, { replacedMs, cutoffMs }: Removals): boolean {
@@ -131,10 +193,16 @@ function isObsolete({ catalogues, uploadedMs = 0 }: HistoryState, { replacedMs, 
 }
 
 async function withRemovals(generation: Generation, before: HistoryState, removals: Removals): Promise<HistoryState> {
-  if (isObsolete(before, removals)) return emptied(before);
+  if (isObsolete(before, removals)) return { ...emptied(before), losses: [] };
   const { cutoffMs } = removals;
-  const state = hasExpired(before, cutoffMs) ? await expired(generation, before, cutoffMs) : before;
+  let state = hasExpired(before, cutoffMs) ? await expired(generation, before, cutoffMs) : before;
+  if (state.losses) state = { ...state, losses: state.losses.filter((loss) => !isExpiredLoss(loss, state, cutoffMs)) };
+  const holdsDeltas = heldDeltasOf(state).size > 0;
   const streams: StreamState[] = [];
-  for (const stream of state.streams) streams.push(await purged(generation, stream, removals.due(stream, state)));
+  for (const stream of state.streams) {
+    const result = await purged(generation, stream, removals.due(stream, state));
+    // A held delta may have the same events, so the erasures stay pending.
+    streams.push(holdsDeltas ? { ...stream, runs: result.runs, version: result.version } : result);
+  }
   return { ...state, streams };
 }

@@ -1,6 +1,16 @@
 import { FlotillaError, messageOf, viewOf, type Work } from '../../base/index.js';
+import { StreamMachine } from '../../machine/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, RECORD_HEADER_BYTES, tailAfter } from '../../wire/index.js';
+import {
+  type Checkpoint,
+  EMPTY_LOG_TAIL,
+  follows,
+  type LogRecord,
+  type LogTail,
+  openRecord,
+  RECORD_HEADER_BYTES,
+  tailAfter,
+} from '../../wire/index.js';
 
 /*
  * A chunk is consecutive log records, concatenated in their stored encoding. It is a file of a backup directory, or a
@@ -14,6 +24,13 @@ export interface Span {
 }
 
 const RECORDS_PER_YIELD = 64;
+
+/** The state before any stream's first record. It has no members, because a restore replaces them. */
+export function initialCheckpoint(incarnation: string): Checkpoint {
+  const membership = { voters: [], outgoing: [], learners: [], members: [] };
+  const state = StreamMachine.initial().encode();
+  return { incarnation, before: EMPTY_LOG_TAIL, membership, membershipIndex: EMPTY_LOG_TAIL.index, state };
+}
 
 export function corruptionError(name: string, what: string, cause?: unknown): FlotillaError {
   return new FlotillaError('DATA_LOSS', `${name} is corrupt: ${what}`, { cause });

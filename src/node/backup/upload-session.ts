@@ -29,6 +29,7 @@ export class UploadSession {
   private failing: ReadonlyMap<string, number> = new Map();
   private streamProblems: readonly string[] = [];
   private maintenanceProblems: readonly string[] = [];
+  private storeWarnings: readonly BackupWarning[] = [];
   private maintaining: Promise<void> | undefined;
 
   constructor(parts: BackupParts) {
@@ -36,7 +37,13 @@ export class UploadSession {
     this.parts = parts;
     this.branch = cluster.backups.branch;
     this.backup = new ContinuousBackup({
-      store: openObjectStore(config.url, { key: config.key(), signal: this.ended.signal }),
+      store: openObjectStore(config.url, {
+        key: config.key(),
+        signal: this.ended.signal,
+        onWarning: (message) => {
+          this.storeWarnings = [{ key: 'versions', message }];
+        },
+      }),
       clusterId: cluster.state.clusterId,
       branch: this.branch || undefined,
       keepMs: config.keepMs,
@@ -50,7 +57,7 @@ export class UploadSession {
   }
 
   get warnings(): readonly BackupWarning[] {
-    return this.backup.warnings;
+    return [...this.backup.warnings, ...this.storeWarnings];
   }
 
   end(): void {

@@ -10,7 +10,6 @@ import {
 import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import { recurringRecordsOf, without } from '../../machine/stream/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
 import type { CopiedStream } from '../../wire/index.js';
 import { coverageWarnings, coveredMsOf } from './restore-coverage.js';
 import { storeAt, summaryOfRun } from './restore-histories.js';
@@ -50,10 +49,16 @@ export async function openBucket(
     throw invalidArgument(
       `through: the backup reaches back to ${new Date(earliestMs).toISOString()}; earlier data expired (--backup-keep)`,
     );
-  for (const damage of chosen.damages)
-    warnings.tolerate(new FlotillaError('DATA_LOSS', damage), 'the events and erasures that depend on it are left out');
-  const { catalogue, takenMs, streams, missing } = await chosen.contentsAt(throughMs);
+  for (const { message, streams } of chosen.scopedDamages) if (streams === undefined) tolerate(message, warnings);
+  const { catalogue, damage, takenMs, streams, missing } = await chosen.contentsAt(throughMs);
+  if (damage !== undefined && sourceStream !== undefined) warnings.add(damage.message);
+  else if (damage !== undefined)
+    warnings.tolerate(
+      damage,
+      'the streams are restored without the users and API keys in it, and may get the default number of replicas',
+    );
   const selected = sourceStream === undefined ? streams : [streamNamed(sourceStream, streams, chosen, store.url)];
+  checkLosses(chosen, selected, throughMs !== undefined && sourceStream === undefined, warnings);
   const coveredMs = coveredMsOf(
     chosen,
     selected.map(({ backup }) => backup),
@@ -70,17 +75,46 @@ export async function openBucket(
     return { summary, wantedReplicas, initialSettings, ...contentsOf(backup, run, skipped) };
   });
   const replaceWith = (clusterId: string) => recordSuccessor(store, { clusterId, replaces: chosen, utcMs: Date.now() });
-  const history = { id, coveredMs, successors: chosen.latest.replacedBy, replaceWith };
+  const history = {
+    id,
+    coveredMs,
+    successors: chosen.latest.replacedBy,
+    bypassed: chosen.bypassed,
+    checkWriting: () => chosen.checkWriting(),
+    replaceWith,
+  };
   if (sourceStream !== undefined) return { logs, history };
   const accounts = await accountsAt(chosen, catalogue.accounts as Accounts, throughMs, warnings);
   const counts = { users: accounts.users.length, apiKeys: accounts.apiKeys.length };
   const summary = {
-    accounts: { ...counts, takenAt: new Date(takenMs).toISOString() },
+    accounts:
+      damage !== undefined && counts.users + counts.apiKeys === 0
+        ? null
+        : { ...counts, takenAt: new Date(takenMs).toISOString() },
     confirmed: catalogue.confirmed,
     missingStreams: missing.map(({ name }) => name),
   };
   const nodes = Math.max(1, ...catalogue.streams.map(({ actorIds }) => actorIds.length));
   return { logs, history, cluster: { summary, accounts, nodes } };
+}
+
+function tolerate(damage: string, warnings: RestoreWarnings): void {
+  warnings.tolerate(new FlotillaError('DATA_LOSS', damage), 'the events and erasures that depend on it are left out');
+}
+
+/** A deleted stream of which nothing is left may have existed at any earlier time. */
+function checkLosses(
+  history: History,
+  selected: readonly Selected[],
+  isEarlierCluster: boolean,
+  warnings: RestoreWarnings,
+): void {
+  const isNeeded = (incarnation: string): boolean =>
+    selected.some(({ backup }) => backup.incarnation === incarnation) ||
+    (isEarlierCluster && !history.streams.some((each) => each.incarnation === incarnation));
+  for (const { message, streams } of history.scopedDamages)
+    if (streams?.some(isNeeded)) tolerate(message, warnings);
+    else if (streams !== undefined) warnings.add(`${message}; this restore does not need it`);
 }
 
 /** If no such stream existed at the restore point, returns the last one that was deleted. */
@@ -194,8 +228,12 @@ async function accountsAt(
   throughMs: number | undefined,
   warnings: RestoreWarnings,
 ): Promise<Accounts> {
-  const latest = throughMs === undefined ? undefined : await unlessDataLoss(history.contentsAt());
+  const latest = throughMs === undefined ? undefined : await history.contentsAt();
   if (throughMs === undefined || latest === undefined) return uploaded;
+  if (latest.damage !== undefined) {
+    warnings.add(`${latest.damage.message}; repeat any later changes to users and API keys`);
+    return uploaded;
+  }
   const newest = latest.catalogue.accounts as Accounts;
   const completed = <Account extends ApiKey | User>(
     what: string,

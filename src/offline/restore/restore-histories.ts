@@ -8,7 +8,7 @@ import {
   type History,
   listHistories,
 } from '../../backup/index.js';
-import { CounterSet, invalidArgument } from '../../base/index.js';
+import { CounterSet, invalidArgument, LIMITS } from '../../base/index.js';
 import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import type { BackupSummary } from '../backup/backup.js';
@@ -86,7 +86,11 @@ export function storeAt({ url, backupKey }: BackupLocation): ObjectStore {
     throw invalidArgument(
       'expected the s3:// or file:// URL of a continuous backup; for a directory, run "flotilla restore --verify-only"',
     );
-  return openObjectStore(url, backupKey === undefined ? {} : { key: readBackupKey(backupKey) });
+  return openObjectStore(url, {
+    key: backupKey === undefined ? undefined : readBackupKey(backupKey),
+    retryForMs: LIMITS.backupOutageMs,
+    onWarning: (message) => process.emitWarning(message, { type: 'FlotillaWarning' }),
+  });
 }
 
 export function summaryOfRun(url: string, history: History, stream: BackedUpStream, run: BackedUpRun): BackupSummary {

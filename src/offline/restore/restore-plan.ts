@@ -85,6 +85,9 @@ export function prepareStream(log: SourceLog, plan: RestorePlan): Promise<Stream
 export function concludeRestore(plan: RestorePlan, outcomes: readonly StreamOutcome[]): RestoreReport {
   const { cluster, history, selection, warnings } = plan;
   requireEvents(outcomes);
+  for (const damage of history?.bypassed ?? [])
+    if (!warnings.all.some((each) => each.startsWith(damage)))
+      warnings.add(`${damage}; its data was rebuilt from other objects`);
   const unusedErasures = countUnusedErasures(outcomes, selection.erasures);
   return {
     ...(cluster && { cluster: cluster.summary }),

@@ -76,6 +76,9 @@ export interface RestoreSource {
     readonly coveredMs: number;
     /** The clusters that earlier restores have already made its successors. */
     readonly successors: readonly string[];
+    /** Describes the damaged objects whose data has been rebuilt from others so far. */
+    readonly bypassed: ReadonlySet<string>;
+    readonly checkWriting: () => Promise<void>;
     readonly replaceWith: (clusterId: string) => Promise<void>;
   };
 }

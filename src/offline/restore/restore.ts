@@ -112,6 +112,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
       'INVALID_ARGUMENT',
       `${directory} already exists: restore into another --data-dir, or move the folder away`,
     );
+  if (isSuccessor) await plan.history?.checkWriting();
   const path = restoringPathOf(parent, actor);
   await makeDirectories(path);
   const lock = await lockDirectory(join(path, 'lock'));
