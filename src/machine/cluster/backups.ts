@@ -19,7 +19,7 @@ export interface UploadedStream extends BackupPosition {
   readonly gap?: { readonly firstCounter: number; readonly lastCounter: number } | undefined;
 }
 
-/** The end of a stream that was about to be deleted while its continuous backup was behind. */
+/** The end of a stream that was about to be deleted. The uploader compares the bucket with it. */
 export interface DeletedBacklog {
   readonly incarnation: string;
   readonly lastCounter: number;

@@ -85,11 +85,11 @@ export class NodeBackup implements BackupAgent {
       ...(lastCounter > uploaded.lastCounter ? ['its last events'] : []),
       ...(erasureIndex > uploaded.index ? ['an erasure. Repeat that with "flotilla erase --backup"'] : []),
     ];
-    if (missing.length === 0) return;
-    if (surveys.some((survey) => survey.url !== ''))
+    if (missing.length > 0 && surveys.some((survey) => survey.url !== ''))
       this.observer.warning(
         `stream "${entry.name}" is being deleted, but its backup may lack ${missing.join(' and ')}`,
       );
+    // A complete backup needs this too, in case its newest objects are lost.
     const backlog = { incarnation: entry.incarnation, lastCounter, erasureIndex };
     if (cluster.has(FEATURES.deletedBacklogs)) await cluster.changeBackups({ kind: 'deleting', backlog });
   }

@@ -18,7 +18,8 @@ export async function checkPeers(
     if (clusterId === '' || clusterId === directory.identity.clusterId) return [];
     const evidence =
       `its --peer-addr ${address} belongs to another cluster, ${clusterId}, so they do not replicate each other. ` +
-      'After a restore, keep one restored node and start the others on empty directories. Otherwise, correct the address';
+      'After a restore, keep one restored node and start the others on empty directories. ' +
+      'Otherwise, correct the address';
     return [{ check: 'node', severity, evidence, command: shellCommand`flotilla cluster status -H ${address}` }];
   };
   const unknown = config.peerAddresses.filter((address) => !members.some((member) => member.address === address));

@@ -38,6 +38,6 @@ export interface BackupAgent {
   warnings(): Promise<string[]>;
   /** Whether the operator has confirmed that the cluster no longer needs a backup. */
   isTurnedOff(): Promise<boolean>;
-  /** On the leader of group 0, tries briefly to upload a stream's last records. It records any that remain. */
+  /** On the leader of group 0, tries briefly to upload a stream's last records, and records its end. */
   prepareDeletion(name: string): Promise<void>;
 }

@@ -78,7 +78,7 @@ test('a node that could not write is reported until it can', async (context) => 
   assert.doesNotMatch(readdirSync(path('bucket'), { recursive: true }).join(), /single-/);
 });
 
-test('a backup that is gone is reported across restarts, until it returns or the loss is confirmed', async (context) => {
+test('a lost backup is reported across restarts, until it returns or the loss is confirmed', async (context) => {
   const { open, run, path, warned, eventCounts } = setUp(context);
   await run();
   renameSync(path('bucket'), path('unmounted'));
@@ -101,18 +101,23 @@ test('a backup that is gone is reported across restarts, until it returns or the
 });
 
 test('doctor does not pass while the last upload is missing', async (context) => {
-  const { open, run, path, eventCounts } = setUp(context);
-  await run();
+  const { open, path, url, eventCounts } = setUp(context);
+  const deltas = () => readdirSync(path('bucket'), { recursive: true }).filter((name) => name.includes('delta-'));
+  const first = await open();
+  await first.client.createStream('gone');
+  await first.close();
+  const kept = deltas();
   const store = await open(HOURLY);
   await store.client.produce(EVENT);
+  await store.connect({ stream: 'gone' }).produce(EVENT);
   // A deletion starts an upload.
-  await store.client.createStream('gone');
   await store.client.deleteStream('gone');
   await untilBackedUp(store.client);
-  const deltas = readdirSync(path('bucket'), { recursive: true }).filter((name) => name.includes('delta-'));
-  for (const name of deltas.sort().slice(1)) rmSync(path(`bucket/${name}`));
+  for (const name of deltas()) if (!kept.includes(name)) rmSync(path(`bucket/${name}`));
   await reported(store.client, /^$/);
-  assert.equal((await eventCounts()).default, 2);
+  assert.deepEqual(await eventCounts(), { default: 1, gone: 0 });
+  const { warnings } = await previewRestore({ backupDirectory: url, sourceStream: 'gone' });
+  assert.match(warnings.join(), /last events may be missing/);
 });
 
 test('a new URL with a new key, and a return to the old ones, cause no warning', async (context) => {
@@ -212,7 +217,10 @@ test('a restore to a time works after the clock was a year ahead', async (contex
   await client.produce(EVENT);
   await untilBackedUp(client);
   const { streams } = await previewRestore({ backupDirectory: url, point: { kind: 'time', utcMs: Date.now() } });
-  assert.equal(streams.map(({ backup, readableEvents }) => `${backup.stream} ${readableEvents}`).join(), 'default 2,orders 0,a 0,b 0');
+  assert.equal(
+    streams.map(({ backup, readableEvents }) => `${backup.stream} ${readableEvents}`).join(),
+    'default 2,orders 0,a 0,b 0',
+  );
 });
 
 test('doctor fails if the peer of a restored node is another cluster, but not if it is down', async (context) => {
