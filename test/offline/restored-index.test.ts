@@ -6,8 +6,9 @@ import { LIMITS } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.js';
 import { LogPurge } from '../../src/storage/log/log-purge.js';
-import { EventIndex, IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
+import { IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
 import { IndexTree } from '../../src/stream/event-index/index-tree.js';
+import { Indexer } from '../../src/stream/event-index/indexer.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { until } from '../support/until.js';
 
@@ -24,7 +25,7 @@ async function fill(cluster: Cluster, context: TestContext): Promise<(client: Fl
     ids.push((await client.produce({ namespace: `/orders/${order}/placed`, data: Buffer.alloc(300) })).id);
   await client.addTags([3, 4, ORDERS - 1].map((order) => ({ id: ids[order], tags: ['rush'] })));
   await (await client.erase({ glob: '/orders/4/**' })).purged();
-  const adding = context.mock.method(EventIndex.prototype, 'adding');
+  const adding = context.mock.method(Indexer.prototype, 'adding');
   return async (reader) => {
     const found: string[] = [];
     for await (const { namespace } of reader.read({ tags: ['rush'] })) found.push(namespace);
@@ -74,7 +75,7 @@ test(
     const add = context.mock.method(IndexWriter.prototype, 'add');
     await recoverSurvivor({ dataDir: cluster.dataDir, actor: node.actor });
     assert.ok(add.mock.calls.flatMap((call) => call.arguments[0]).length < ORDERS, 'the stored runs are kept');
-    EventIndex.prototype.adding.mock.resetCalls();
+    Indexer.prototype.adding.mock.resetCalls();
     node.start();
     await cluster.ready();
     assert.equal(await indexedByNode(cluster.client({ hosts: [node.address] })), 0);
@@ -103,7 +104,7 @@ test(
     await node.kill('SIGTERM');
     rmSync(dataDir, { recursive: true });
     await restoreFrom({ backupDirectory: purged, dataDir, actor: node.actor });
-    EventIndex.prototype.adding.mock.resetCalls();
+    Indexer.prototype.adding.mock.resetCalls();
     await cluster.start();
     assert.equal(await purgesOf('default'), 0);
     assert.equal(await indexedByNode(cluster.client()), 0);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { backUp, repairNode, restoreFrom, verifyNode } from '../../src/offline/index.js';
-import { EventIndex } from '../../src/stream/event-index/index.js';
+import { Indexer } from '../../src/stream/event-index/indexer.js';
 import { backupFixture, untilBackedUp } from '../features/backup/fixture.js';
 import { FIRST_ACTOR as actor } from '../support/ids.js';
 import { until } from '../support/until.js';
@@ -37,7 +37,7 @@ test('a thinned log with retention is verified, restored and repaired, with its 
   await restoreFrom({ backupDirectory: url, dataDir: path('from-bucket'), actor });
   rmSync(segments()[0], { recursive: true });
   assert.equal((await repairNode({ dataDir, actor })).streams[0]?.loss.isStateLost, false);
-  const adding = t.mock.method(EventIndex.prototype, 'adding');
+  const adding = t.mock.method(Indexer.prototype, 'adding');
   for (const name of ['from-directory', 'from-bucket', 'data']) {
     const reopened = await open(flags, { dataDir: path(name), backupUrl: undefined, flags });
     assert.deepEqual([lines.length, await linesOf(reopened.client, '/a/50')], [1, lines], name);

@@ -11,7 +11,7 @@ import { RpcClient } from '../../src/rpc/index.js';
 import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
 import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js';
 import { Segment } from '../../src/storage/segment/segment.js';
-import { EventIndex } from '../../src/stream/event-index/index.js';
+import { Indexer } from '../../src/stream/event-index/indexer.js';
 import { proto } from '../../src/wire/index.js';
 import { toArray } from '../cluster/compat/to-array.js';
 import { freePort } from '../support/processes/free-ports.js';
@@ -62,21 +62,21 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   const events = await addEvents(first, commands);
   // After a restart, no request profits from a count that its creation has cached.
   await first.close();
-  const ticks = context.mock.method(EventIndex.prototype, 'tick').mock;
+  const ticks = context.mock.method(Indexer.prototype, 'tick').mock;
   const node = await startNode(context, dataDir);
   await toArray(node.client.namespaces('/notes/*'));
   await until('the index ticks', () => ticks.callCount() > 0);
-  for (const index of new Set(ticks.calls.map((each) => each.this as EventIndex))) await mergeFully(index);
+  for (const index of new Set(ticks.calls.map((each) => each.this as Indexer))) await mergeFully(index);
   ticks.restore();
   return { shop: new Shop(commands), order: orderNamespace(7), measure: meterOf(context), ...node, ...events };
 }
 
 /** Work in a memory table is not counted, and the number of runs would depend on the timing of earlier merges. */
-async function mergeFully(index: EventIndex): Promise<void> {
+async function mergeFully(index: Indexer): Promise<void> {
   index.shrink();
-  await until('the index is idle', () => index['isQuiet'] && index['tasks'].size === 0);
-  const tree = index['tree'] ?? assert.fail('the index is closed');
-  if (tree.runs.length > 1) await index['merge']('compact', tree, [...tree.runs]);
+  await until('the index is idle', () => index['compactor'].isQuiet && index.tasks.size === 0);
+  const tree = index.tree ?? assert.fail('the index is closed');
+  if (tree.runs.length > 1) await index['compactor']['merge']('compact', tree, [...tree.runs]);
   assert.equal(tree.runs.length, 1);
 }
 

@@ -1,7 +1,7 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
 export { IndexBudget } from './budget.js';
-export { EventIndex, type IndexObserver } from './event-index.js';
+export { EventIndex } from './event-index.js';
 export {
   type FileEntry,
   IndexFault,
@@ -12,6 +12,7 @@ export {
   type Purge,
 } from './folder.js';
 export { findIndexFault } from './index-check.js';
+export type { IndexObserver } from './index-options.js';
 export type { IndexView } from './index-view.js';
 export { FORWARDABLE, IndexNotReady, RETRIED } from './index-waits.js';
 export { IndexWriter, type UnservedLog } from './index-writer.js';

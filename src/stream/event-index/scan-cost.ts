@@ -1,4 +1,4 @@
-import type { IndexedLog } from './event-index.js';
+import type { IndexedLog } from './index-options.js';
 import { FORMS, type Posting } from './posting.js';
 import { BYTES_PER_ID } from './record-keys.js';
 

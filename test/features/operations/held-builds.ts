@@ -6,7 +6,8 @@ import type { TestContext } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type * as clientModule from '../../../src/client/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { EventIndex, IndexFault } from '../../../src/stream/event-index/index.js';
+import { IndexFault } from '../../../src/stream/event-index/index.js';
+import { Indexer } from '../../../src/stream/event-index/indexer.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -33,8 +34,8 @@ export function holdBuilds(context: TestContext, cluster: Cluster) {
     Object.assign(LIMITS, before);
     held.clear();
   });
-  const { extend } = EventIndex.prototype;
-  context.mock.method(EventIndex.prototype, 'extend', async function (this: EventIndex, tree: unknown) {
+  const { extend } = Indexer.prototype;
+  context.mock.method(Indexer.prototype, 'extend', async function (this: Indexer, tree: unknown) {
     const { self, state } = this.log;
     if (state.appliedIndex >= ORDERS) {
       await until('the build is released', () => held.get(self) !== 'held');

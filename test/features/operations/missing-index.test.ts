@@ -6,6 +6,7 @@ import { RetryState } from '../../../src/client/connection/retry-state.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import * as library from '../../../src/client/index.js';
 import { EventIndex, Search } from '../../../src/stream/event-index/index.js';
+import { IndexLag } from '../../../src/stream/event-index/index-lag.js';
 import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/index-waits.js';
 import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
 import { toArray } from '../../cluster/compat/to-array.js';
@@ -214,7 +215,7 @@ test(
     Object.assign(LIMITS, { indexWaitEvents: 100 });
     await cluster.client().createStream('orders');
     const client = cluster.client({ stream: 'orders' });
-    const started = context.mock.method(EventIndex.prototype, 'startBuild');
+    const started = context.mock.method(IndexLag.prototype, 'startBuild');
     await client.append(Array.from({ length: 200 }, (_, order) => ({ namespace: `/orders/${order}/placed` })));
     assert.equal(await command(client, 50), 1);
     assert.equal(started.mock.callCount(), 0);

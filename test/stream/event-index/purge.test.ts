@@ -59,7 +59,7 @@ testFormats('a purge rewrites only the affected run, and deletes leftover files'
   const { cluster, stream, files, purge } = await withMarker(format);
   await stream.index.query(purge.through, async () => undefined);
   const affected = await filesWithMarker(files);
-  const runs = stream.index['tree']?.runs ?? [];
+  const runs = stream.index['indexer'].tree?.runs ?? [];
   const unaffected = runs.filter((run) => !run.files.some(({ name }) => affected.includes(name)));
   const others = unaffected.flatMap((run) => [run, ...run.files]).map(({ name }) => [name, files.files.get(name)]);
   assert.ok(unaffected.length === runs.length - 1 && others.length > 0, [...files.files.keys()].join());
@@ -240,7 +240,7 @@ for (const [kind, dataBytes] of [
 test('no file or manifest keeps a purged name that was at the boundary of a file', async () => {
   const { cluster, stream, files } = await filled((at) => ({ ...deposit(at), namespace: `/a/<${at + 1}>` }), 4096, 600);
   await stream.index.query(0, () => undefined);
-  const entries = stream.index['tree']?.runs.flatMap((run) => run.files.map(({ entry }) => entry)) ?? [];
+  const entries = stream.index['indexer'].tree?.runs.flatMap((run) => run.files.map(({ entry }) => entry)) ?? [];
   for (const [round, end] of ['firstKey', 'lastKey'].entries()) {
     const erased = entries.flatMap((entry) => /^\/a\/<(\d+)>$/.exec(entry[end])?.[1] ?? []).map(Number);
     assert.ok(erased.length > 2);

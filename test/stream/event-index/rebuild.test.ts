@@ -17,7 +17,7 @@ import { addRandomTags, compareWithScan, RandomInputs, scanAll } from './scan-mo
 
 const TICKS_MS = 3 * LIMITS.indexTickMs;
 const filesOf = (cluster: TestCluster) => cluster.node(1).storage.indexFiles(GROUP);
-const treeOf = (cluster: TestCluster) => cluster.stream(1).index['tree'] ?? assert.fail('the index is closed');
+const treeOf = (cluster: TestCluster) => cluster.stream(1).index['indexer'].tree ?? assert.fail('the index is closed');
 const entriesOf = (cluster: TestCluster) =>
   treeOf(cluster).runs.flatMap(({ files }) => files.map(({ entry }) => entry));
 const load = async (cluster: TestCluster, account: number) =>
@@ -41,9 +41,9 @@ function corruptAccount(cluster: TestCluster, account: number): string {
 
 async function repair(cluster: TestCluster, file: string): Promise<void> {
   filesOf(cluster).files.get(file)?.content.fill(1);
-  cluster.stream(1).index['fail'](new IndexFault('corrupt', 'overwritten', { file }));
+  cluster.stream(1).index['indexer'].fail(new IndexFault('corrupt', 'overwritten', { file }));
   // Skips the pause between repeated repairs.
-  cluster.stream(1).index['rebuild']['recent'].faults = 0;
+  cluster.stream(1).index['indexer'].rebuild['recent'].faults = 0;
   await cluster.advanceUntil('the file is replaced', 5000, () => !filesOf(cluster).files.has(file));
 }
 
@@ -84,7 +84,7 @@ async function halfConverted() {
   const { cluster, files, stream } = parts;
   await cluster.advance(TICKS_MS);
   const folder = stream.index['options'].stored.indexFolder;
-  const isStarted = () => (stream.index['tree']?.staged.length ?? 0) > 1 && namesIn(files, '.run').length === 1;
+  const isStarted = () => (stream.index['indexer'].tree?.staged.length ?? 0) > 1 && namesIn(files, '.run').length === 1;
   Object.assign(folder, { hasSpaceFor: () => !isStarted() });
   allowFormat(cluster, 3);
   await cluster.advanceUntil('the oldest run is partly converted', 10_000, isStarted);
@@ -168,7 +168,7 @@ for (let seed = 1; seed <= scaled(2, 30); seed++) {
     const [expected, entries] = [await postingsOf(cluster), entriesOf(cluster)];
     assert.ok(entries.length > treeOf(cluster).runs.length);
     for (const { name } of entries.filter(() => draws.below(entries.length) < 12)) await repair(cluster, name);
-    assert.equal(cluster.stream(1).index['discards'], 0);
+    assert.equal(cluster.stream(1).index['indexer']['discards'], 0);
     assert.deepEqual(await postingsOf(cluster), expected);
   });
 
@@ -231,7 +231,7 @@ test('a crash at any step of a conversion or a repair leaves a complete index', 
       assert.deepEqual(await finished(cluster, load(cluster, 1)), [2]);
       await converted(cluster);
       assert.deepEqual([...files.files.keys()].sort(), treeOf(cluster).fileNames.sort());
-      assert.equal(cluster.stream(1).index['discards'], 0);
+      assert.equal(cluster.stream(1).index['indexer']['discards'], 0);
     }
   }
 });
@@ -263,7 +263,7 @@ test('a conversion that runs out of space reports its need, and yields its piece
       wanted === 0 || namesIn(files, '.run').length > 1 || wanted <= bytes + plainBytes - stagedBytes(),
   });
   allowFormat(cluster, 3);
-  const failure = () => stream.index['rebuild']['failure'];
+  const failure = () => stream.index['indexer'].rebuild['failure'];
   await cluster.advanceUntil('the conversion stalls', 10_000, () => failure() !== undefined);
   const reported = failure();
   await (await erase(cluster, 2))();
@@ -296,7 +296,7 @@ test('a corrupt manifest of a converted piece does not cost the run that is serv
 test('an open index writes a corrupt manifest again without reading the log', async () => {
   const { cluster, stream, storage, files } = await filled(deposit, 4096, 800);
   await cluster.advance(TICKS_MS);
-  const scrub = () => finished(cluster, stream.index['scrub'](stream.index['options'].stored.indexFolder));
+  const scrub = () => finished(cluster, stream.index['indexer']['scrub'](stream.index['options'].stored.indexFolder));
   files.files.get(treeOf(cluster).runs[0].name).content.fill(1);
   storage.readRequests = 0;
   assert.match(await scrub(), /checksum mismatch/);

@@ -71,7 +71,8 @@ test('rebuilds a missing index in the background, and a corrupt one when a query
   const { storage } = cluster.start(1);
   await cluster.elect(1);
   assert.ok(files.files.size > 0);
-  for (const { name } of cluster.stream(1).index['tree']?.runs[0]?.files ?? []) files.files.get(name)?.content.fill(1);
+  for (const { name } of cluster.stream(1).index['indexer'].tree?.runs[0]?.files ?? [])
+    files.files.get(name)?.content.fill(1);
   for (const scans of [true, false]) {
     storage.readRequests = 0;
     assert.deepEqual((await readWith(cluster.stream(1), { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
@@ -110,7 +111,7 @@ test('small merges continue while a large one is waiting', async (t) => {
   const gate = new EventEmitter();
   void stream['options'].budget.index.rewrites.run(() => once(gate, 'open'));
   await append(cluster, deposit, 10_000);
-  assert.ok(stream.index['tasks'].has('consolidate'));
+  assert.ok(stream.index['indexer'].tasks.has('consolidate'));
   const waiting = namesIn(files, '.manifest').length;
   assert.ok(waiting < 30, `${waiting} runs`);
   gate.emit('open');
