@@ -50,8 +50,8 @@ export type GrowthStore = Awaited<ReturnType<typeof openGrowthStore>>;
 /** A protocol message, with defaults for the omitted fields. */
 export const message = (type: string, fields: object) => ({ ...proto[type].decode(new Uint8Array(0)), ...fields });
 
-/** Only one store may be open at a time. Its erasures are never purged. */
-export async function openGrowthStore(context: TestContext, dataDir: string, commands: number) {
+/** Only one store may be open at a time. Its erasures are never purged. With a key file, `call` and `get` fail. */
+export async function openGrowthStore(context: TestContext, dataDir: string, commands: number, keyFile?: string) {
   await writeAgedStore(dataDir, { commands, segmentBytes: SEGMENT_BYTES });
   const limits = { ...LIMITS };
   context.after(() => Object.assign(LIMITS, limits));
@@ -63,7 +63,7 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   // After a restart, no request profits from a count that its creation has cached.
   await first.close();
   const ticks = context.mock.method(Indexer.prototype, 'tick').mock;
-  const node = await startNode(context, dataDir);
+  const node = await startNode(context, dataDir, keyFile);
   await toArray(node.client.namespaces('/notes/*'));
   await until('the index ticks', () => ticks.callCount() > 0);
   for (const index of new Set(ticks.calls.map((each) => each.this as Indexer))) await mergeFully(index);
@@ -82,12 +82,12 @@ async function mergeFully(index: Indexer): Promise<void> {
 
 type Node = Awaited<ReturnType<typeof startNode>>;
 
-async function startNode(context: TestContext, dataDir: string) {
+async function startNode(context: TestContext, dataDir: string, keyFile?: string) {
   const registered = context.mock.method(RelayedCalls.prototype, 'register');
   const [port, httpPort] = [await freePort(), await freePort()];
   const openVolume: typeof HOST.openVolume = (config, logging) =>
     HOST.openVolume(Object.assign(config, { segmentBytes: SEGMENT_BYTES, cacheBytes: 1 }), logging);
-  const flags = { 'purge-delay': '1d', 'webhook-allow': ['127.0.0.1/32'] };
+  const flags = { 'purge-delay': '1d', 'webhook-allow': ['127.0.0.1/32'], ...(keyFile && { 'cluster-key': keyFile }) };
   const store = await openIn({ ...HOST, openVolume }, { dataDir, port, httpPort, flags });
   context.after(() => store.close());
   const calls = registered.mock.calls.at(-1)?.this as RelayedCalls;
@@ -102,7 +102,7 @@ async function startNode(context: TestContext, dataDir: string) {
     assert.equal(response.status, 200, text);
     return text;
   };
-  return { client: store.client, close: store.close, url: `http://127.0.0.1:${httpPort}`, call, get };
+  return { client: store.client, close: store.close, port, url: `http://127.0.0.1:${httpPort}`, call, get };
 }
 
 /** Returns the events that requests refer to. */

@@ -4,7 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { REFUNDS } from '../../bench/aged/shop.js';
+import { FlotillaClient } from '../../src/client/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { toArray } from '../cluster/compat/to-array.js';
+import { TestKey } from '../support/processes/secure-cluster.js';
 import { HTTP_PATHS, REQUESTS } from './growth-requests.js';
 import { type GrowthStore, openGrowthStore, type Work } from './growth-store.js';
 
@@ -83,4 +87,45 @@ test('no other read does twice the work with ten times the history, or with a pe
     growthOf('a pending purge in the large store', large.plain, large.pending),
   ];
   assert.ok(growth.flat().length === 0, growth.flat().join('\n'));
+});
+
+/** The work of finding the refunds for a projection, a worker, and an API key that can see nothing else. */
+async function consumerCostsOf(store: GrowthStore, ca: string): Promise<Costs> {
+  const glob = '/orders/*/refunded';
+  const { secret } = await store.client.access.createKey('limited', [{ actions: ['consumer'], namespaces: [glob] }]);
+  await using limited = new FlotillaClient({ hosts: `127.0.0.1:${store.port}`, ca, apiKey: secret });
+  const consume = async (consumer): Promise<unknown[]> => {
+    const [handled, stop] = [[] as unknown[], new AbortController()];
+    const handle = (input: unknown): void => {
+      if (handled.push(...[input].flat()) >= REFUNDS) stop.abort();
+    };
+    await consumer.run(handle, { signal: stop.signal });
+    return handled;
+  };
+  const requests = {
+    read: () => toArray(limited.read()),
+    'wider read': () => toArray(limited.read({ glob: '/orders/**', backwards: true })),
+    latest: () => toArray(limited.read({ latest: true })),
+    listing: () => toArray(limited.namespaces()),
+    projection: () => consume(store.client.projection('unlimited', { glob })),
+    'limited projection': () => consume(limited.projection('limited', { glob })),
+    'limited worker': () => consume(limited.group('limited', { glob })),
+  };
+  const costs: Costs = new Map();
+  for (const [title, request] of Object.entries(requests))
+    costs.set(title, await store.measure(async () => assert.equal((await request()).length, REFUNDS, title)));
+  return costs;
+}
+
+test('no projection, worker or limited API key does twice the work with ten times the history', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-growth-'));
+  context.after(() => rmSync(directory, { recursive: true, force: true }));
+  const key = new TestKey(directory, 'key');
+  const measured: Costs[] = [];
+  for (const [size, commands] of Object.entries(COMMANDS))
+    await context.test(`each limited API key or consumer finds the refunds of the ${size} store`, async (inner) => {
+      const store = await openGrowthStore(inner, join(directory, size), commands, key.path);
+      measured.push(await consumerCostsOf(store, key.ca));
+    });
+  assert.deepEqual(growthOf('ten times the history', measured[0], measured[1]), []);
 });

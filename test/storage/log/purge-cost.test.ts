@@ -47,7 +47,9 @@ async function purgeEvent(t: TestContext, dir: string, counter: number) {
   const [reads, rewrites] = [t.mock.method(Segment.prototype, 'read').mock, t.mock.method(log.repairs, 'rewrite').mock];
   const erased = recordPurgeOf({ through: logIndex(log.tail.index), counters: CounterSet.of([counter]) });
   await purge?.purgeLog(erased, { slices: UNSLICED, step: (run) => run(), pace: async () => undefined });
+  await purge?.finish(erased.through);
   await node.close();
+  for (const mock of [reads, rewrites]) mock.restore();
   return {
     read: [...new Set(reads.calls.map((call) => (call.this as Segment).header.sequence))],
     rewritten: rewrites.calls.map((call) => call.arguments[0].header.sequence),
@@ -60,6 +62,12 @@ test('the first purge of a log reads only the segments with erased events or sna
     (segment, chain, write) => segment === 6 && write(chain.add({ kind: 'attributed-snapshot', fill: 1 })),
   );
   assert.deepEqual(await purgeEvent(t, dir, 3), { read: [3, 6], rewritten: [3, 6] });
+});
+
+test('only the first purge after a snapshot rewrites its segment', async (t) => {
+  const dir = await filledNode(t, (_, chain, write) => write(chain.add({ kind: 'attributed-snapshot', fill: 1 })));
+  assert.equal((await purgeEvent(t, dir, 3)).rewritten.length, SEGMENTS);
+  assert.deepEqual(await purgeEvent(t, dir, 5), { read: [5], rewritten: [5] });
 });
 
 test('a purge searches a segment that an earlier release has sealed', async (t) => {
