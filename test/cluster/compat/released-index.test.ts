@@ -42,7 +42,7 @@ async function compare(client: FlotillaClient, draws: GlobInputs): Promise<void>
     if (options.backwards) expected.reverse();
     assert.deepEqual(linesOf(await toArray(client.read(options))), linesOf(expected), JSON.stringify(options));
     const listed = await toArray(client.namespaces(glob));
-    const names = listed.flatMap(({ namespace, count }) => Array(count).fill(namespace));
+    const names = listed.flatMap(({ namespace, count }) => new Array(count).fill(namespace));
     assert.deepEqual(names.sort(), matching.map(({ namespace }) => namespace).sort(), glob);
   }
 }
