@@ -4,7 +4,7 @@ import { excerpt } from '../../event/index.js';
 import { checkText } from '../arguments.js';
 import type { Metadata } from '../metadata.js';
 import { checkEventKeys, type EventInput } from '../produce/event-input.js';
-import type { Event } from '../read/event.js';
+import { type Event, plainMetadataOf } from '../read/event.js';
 import type { EventForm } from './event-form.js';
 import type { EventKind } from './event-kind.js';
 import type { TypedEvent } from './event-types.js';
@@ -16,6 +16,7 @@ const LISTED_TEMPLATES = 8;
 const REMEMBERED_NAMES = 256;
 
 interface Match {
+  readonly namespace: string;
   readonly kind: EventKind;
   readonly params: Record<string, string>;
 }
@@ -36,6 +37,8 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   private readonly byTemplate = new Map<string, EventKind>();
   /** The tag names that were found in some definition. */
   private readonly derivedNames = new Set<string>();
+  /** The result of the last {@link kindAt}, which usually precedes the decoding of the same event. */
+  private lastMatch: Match | undefined;
   /** @internal */
   readonly sampler: NonNullable<EventForm<TypedEvent, EventInput>['sampler']> = {
     templateAt: (namespace) => this.kindAt(namespace)?.template.text,
@@ -64,7 +67,8 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   }
 
   kindAt(namespace: string): EventKind | undefined {
-    return this.find(namespace)?.kind;
+    this.lastMatch = this.find(namespace);
+    return this.lastMatch?.kind;
   }
 
   /** Whether the definitions derive tags, but none with this name. */
@@ -102,7 +106,9 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   }
 
   decode(event: Event): TypedEvent {
-    const match = this.find(event.namespace);
+    const match = this.lastMatch?.namespace === event.namespace ? this.lastMatch : this.find(event.namespace);
+    // Events must not share their parameters.
+    this.lastMatch = undefined;
     if (match === undefined) {
       const reason = this.isStrict ? 'UNKNOWN_DEFINITION' : undefined;
       throw unexpected(event, `namespace: ${this.undefinedMessage(event.namespace)}`, { reason });
@@ -123,7 +129,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
 
   knows(event: Event): boolean {
     const kind = this.kindAt(event.namespace);
-    return kind === undefined ? !this.isStrict : !kind.versions.isTooNew(event.metadata);
+    return kind === undefined ? !this.isStrict : !kind.versions.isTooNew(plainMetadataOf(event));
   }
 
   defines(event: Event): boolean {
@@ -148,7 +154,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
 function matchAmong(kinds: readonly EventKind[] | undefined, namespace: string): Match | undefined {
   for (const kind of kinds ?? []) {
     const params = kind.match(namespace);
-    if (params !== undefined) return { kind, params };
+    if (params !== undefined) return { namespace, kind, params };
   }
   return undefined;
 }
