@@ -10,6 +10,7 @@ import type { EventForm } from '../typed/event-form.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
 import { warnWithCode } from '../warnings.js';
 import { ApplicationCalls } from './application-calls.js';
+import { BatchDecoder } from './batch-decoder.js';
 import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
 import { type Batch, ProjectionFeed } from './feed.js';
 import type { Lease } from './lease.js';
@@ -55,6 +56,7 @@ export class Epoch<Out, Transaction> {
   private readonly lease: Lease;
   private readonly calls: ApplicationCalls;
   private readonly checkpoints: Checkpoints<Transaction>;
+  private readonly decoder: BatchDecoder<Out>;
   private readonly toHandle: ReturnType<typeof eventsToHandle>;
   /** The namespaces of an untyped instance, if the stored filter can grow beyond them. */
   private readonly ownNamespaces: NamespaceFilter | undefined;
@@ -71,6 +73,7 @@ export class Epoch<Out, Transaction> {
     this.toHandle = eventsToHandle(lease.status);
     const { filter, growFilter, form } = run.definition;
     this.ownNamespaces = growFilter && filter && !form.knows ? compileNamespaces(patternsOf(filter)) : undefined;
+    this.decoder = new BatchDecoder(form);
     this.calls = new ApplicationCalls(lease.signal, run.abandon);
     // Without a store, the transaction type is undefined.
     this.checkpoints = (
@@ -187,7 +190,7 @@ export class Epoch<Out, Transaction> {
       else if (this.isVerifyDue && !feed.isClosed) await checkpoints.verify();
       this.isVerifyDue = false;
       // A full feed has stopped reading, so only a commit reveals that the epoch has ended.
-      if (feed.isFull && lease.uncommittedEvents > 0) await lease.flush();
+      if (feed.isPaused && lease.uncommittedEvents > 0) await lease.flush();
       // Each feed delivers at least one batch, so that a series of erasures cannot stall the projection.
       if (batch === undefined || feed.isClosed || !feed.predates(lease.erasureGeneration)) continue;
       feed.close();
@@ -199,16 +202,13 @@ export class Epoch<Out, Transaction> {
 
   private async handle(batch: Batch): Promise<void> {
     const { lease } = this;
-    const { definition, handler, options, retries } = this.run;
+    const { handler, options, retries } = this.run;
     // Events past the stream end in the leader's last response may follow a change that ended this epoch. A grown
     // filter would then miss some of them, and a seek would apply them to the application's database a second time.
     const mustBeCurrent = this.mayGrow || (options.checkpoint !== undefined && batch.events.length > 0);
     if (mustBeCurrent && !this.isFenced && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
-    const { sources, events, position, rejected } = decoded(
-      this.toHandle(batch.events),
-      batch.position,
-      definition.form,
-    );
+    const { sources, events, rejected } = this.decoder.decode(this.toHandle(batch.events));
+    const position = rejected === undefined ? batch.position : sources.at(-1)?.id;
     this.warnOfUnselected(sources);
     if (position !== undefined) {
       const work = (transaction: Transaction): unknown => {
@@ -272,8 +272,16 @@ export class Epoch<Out, Transaction> {
         unlink();
         cancel();
         lease.batch = undefined;
+        if (this.feed?.isPaused) setImmediate(() => this.decodeAfter(sources));
       }
     };
+  }
+
+  /** Uses the wait for a commit. It never overlaps a batch, because an upcast may depend on the handler's effects. */
+  private decodeAfter(handled: readonly Event[]): void {
+    const { feed, run } = this;
+    if (feed === undefined || feed.isClosed || this.uncommitted !== handled) return;
+    this.decoder.prepare(this.toHandle(feed.peek(run.retries.limit(feed.batchSize))));
   }
 
   /** On a stop, commits the end of the stream if the filter skips all remaining events. */
@@ -289,32 +297,4 @@ export class Epoch<Out, Transaction> {
       // Ignore the failure. The old checkpoint stays valid, and the application may have closed its database already.
     }
   }
-}
-
-interface Decoded<Out> {
-  readonly sources: readonly Event[];
-  readonly events: readonly Out[];
-  /** Undefined if the first event was rejected. */
-  readonly position: string | undefined;
-  readonly rejected?: { readonly event: Event; readonly error: unknown };
-}
-
-/** Decodes a batch, and ends it before the first event that cannot be decoded. */
-function decoded<Out>(sources: readonly Event[], position: string, form: Definition<Out>['form']): Decoded<Out> {
-  const events: Out[] = [];
-  for (const event of sources) {
-    try {
-      if (form.knows?.(event) === false) throw unknownEvent(event);
-      events.push(form.decode(event));
-    } catch (error) {
-      const before = sources.slice(0, events.length);
-      return { sources: before, events, position: before.at(-1)?.id, rejected: { event, error } };
-    }
-  }
-  return { sources, events, position };
-}
-
-function unknownEvent({ id, namespace }: Event): FlotillaError {
-  const message = `this program does not define event ${id} in ${namespace}, so it waits for an instance that does`;
-  return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
 }

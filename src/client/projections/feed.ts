@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ReadAttempt, Responses } from '../connection/read-transports.js';
@@ -73,11 +74,13 @@ class PositionedTail extends EventRead {
 
 /** Reads ahead while the handler works, so that batches grow when events arrive faster than they are committed. */
 export class ProjectionFeed {
-  private readonly batchSize: number;
+  readonly batchSize: number;
   private readonly stop = new AbortController();
   private readonly tail: PositionedTail;
   private readonly events: Event[] = [];
   private bytes = 0;
+  /** Whether reading has stopped at a full buffer, and has not resumed yet. */
+  isPaused = false;
   /** The position after all buffered events. Undefined once a batch has reported it. */
   private position: string | undefined;
   private failure: { readonly error: unknown } | undefined;
@@ -94,7 +97,7 @@ export class ProjectionFeed {
     return this.stop.signal.aborted;
   }
 
-  get isFull(): boolean {
+  private get isFull(): boolean {
     return this.events.length >= this.batchSize || this.bytes >= LIMITS.projectionBatchBytes;
   }
 
@@ -114,8 +117,14 @@ export class ProjectionFeed {
    * the events that preceded it, unless it reports the end of the epoch.
    */
   async next(limit: number): Promise<Batch | undefined> {
+    // Without the responses that have already arrived, the batch would be needlessly small.
+    if (this.position !== undefined && this.isPaused && !this.isFull) await turn();
     if (this.position === undefined && !this.isClosed) await this.change();
     return this.position === undefined || this.isClosed ? undefined : this.take(this.position, limit);
+  }
+
+  peek(limit: number): Event[] {
+    return this.events.slice(0, limit);
   }
 
   interrupt(): void {
@@ -144,6 +153,17 @@ export class ProjectionFeed {
     return { events, position: cut?.id ?? end };
   }
 
+  private async pause(): Promise<void> {
+    this.isPaused = true;
+    while (this.isFull && !this.isClosed)
+      await new Promise<void>((resolve) => {
+        this.wakeReader = resolve;
+      });
+    // Let the batch send its commit or its queries first, so that decoding overlaps the wait for them.
+    await turn();
+    this.isPaused = false;
+  }
+
   private async read(context: ClientContext): Promise<void> {
     const { tail } = this;
     try {
@@ -154,10 +174,7 @@ export class ProjectionFeed {
         }
         if (tail.position !== tail.start) this.position = tail.position;
         this.wakeTaker?.();
-        while (this.isFull && !this.isClosed)
-          await new Promise<void>((resolve) => {
-            this.wakeReader = resolve;
-          });
+        if (this.isFull) await this.pause();
       }
     } catch (error) {
       this.failure = { error };

@@ -1,0 +1,46 @@
+import { FlotillaError } from '../../base/index.js';
+import type { Event } from '../read/event.js';
+import type { EventForm } from '../typed/event-form.js';
+
+interface Decoded<Out> {
+  readonly sources: readonly Event[];
+  readonly events: readonly Out[];
+  /** The first event that cannot be decoded. The batch ends before it. */
+  readonly rejected?: { readonly event: Event; readonly error: unknown };
+}
+
+/** Converts the batches of a projection to the application's representation. */
+export class BatchDecoder<Out> {
+  private readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
+  private prepared: Decoded<Out> | undefined;
+
+  constructor(form: BatchDecoder<Out>['form']) {
+    this.form = form;
+  }
+
+  /** Decodes the likely next batch. Only the next {@link decode} uses the result, because a handler may modify it. */
+  prepare(sources: readonly Event[]): void {
+    this.prepared = this.decode(sources);
+  }
+
+  decode(sources: readonly Event[]): Decoded<Out> {
+    const { form, prepared } = this;
+    this.prepared = undefined;
+    const events: Out[] = [];
+    for (const event of sources) {
+      try {
+        if (prepared?.sources[events.length] === event) events.push(prepared.events[events.length] as Out);
+        else if (form.knows?.(event) === false) throw unknownEvent(event);
+        else events.push(form.decode(event));
+      } catch (error) {
+        return { sources: sources.slice(0, events.length), events, rejected: { event, error } };
+      }
+    }
+    return { sources, events };
+  }
+}
+
+function unknownEvent({ id, namespace }: Event): FlotillaError {
+  const message = `this program does not define event ${id} in ${namespace}, so it waits for an instance that does`;
+  return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
+}
