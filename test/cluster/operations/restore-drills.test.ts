@@ -1,35 +1,42 @@
-/** Runs the commands of the manual's restore procedures. */
+/** Runs the commands of the manual's restore procedures. `DRILL_COMMANDS` sets the size of the aged store. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { REVENUE_PROJECTION } from '../../../bench/aged/shop.js';
+import { buildProjection } from '../../../bench/aged/store.js';
+import { type AgedHistory, startOnAgedStore } from '../../../scripts/faults/mixed/aged-history.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { generateBackupKey } from '../../../src/objects/index.js';
-import { momentBetween, textsOf, untilUploaded } from '../../offline/restore-fixture.js';
+import { momentBetween, outputOf, textsOf, untilUploaded } from '../../offline/restore-fixture.js';
 import { afterwards, scratchDirectory } from '../../storage/fixture.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { runCli } from '../../support/processes/cli.js';
-import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { type Cluster, withCluster } from '../../support/processes/cluster.js';
+import { startS3 } from '../../support/s3-servers.js';
 import { until } from '../../support/until.js';
 
 const SECTIONS = ['restore', 'staging'].flatMap((page) =>
   readFileSync(`docs/operations/${page}.md`, 'utf8').split(/^## /m),
 );
+const FINISH = 'Finish the restore';
 /** These depend on the machine that runs the test. */
 const MACHINE_CHECKS = ['fsync', 'disk-space'];
+const AGED_COMMANDS = Number(process.env['DRILL_COMMANDS'] ?? 200);
 
 /** An application with a worker, a projection, a webhook and a recurring schedule, and its operator. */
 class Shop {
   cluster: Cluster;
   apiKey = '';
   through = '';
+  aged: AgedHistory | undefined;
   /** Sets, because delivery is at least once, and leaders move while nodes join. */
   readonly handled = new Set<string>();
   readonly readModel = new Set<string>();
   readonly receiver: Receiver;
-  private readonly backup: { url: string; backupKey: string };
+  readonly backup: { url: string; backupKey: string };
   private readonly blocks: string[];
 
   constructor(cluster: Cluster, backup: Shop['backup'], receiver: Receiver, blocks: string[]) {
@@ -44,8 +51,7 @@ class Shop {
     return this.cluster.client({ ca, identity, stream });
   }
 
-  /** Starts the application, places orders, and stops it when it has handled them. */
-  async order(...texts: string[]): Promise<void> {
+  startApplication(): { client: FlotillaClient; place(text: string): Promise<void>; stop(): Promise<unknown> } {
     const client = this.cluster.client({ ca: this.cluster.key.ca, apiKey: this.apiKey, stream: 'orders' });
     const stop = new AbortController();
     const { signal } = stop;
@@ -62,10 +68,27 @@ class Shop {
         },
       ),
     ]);
-    for (const data of texts) await totals.waitFor((await client.produce({ namespace: '/orders', data })).id);
+    // After a loss, this rejects long before `stop` returns it.
+    running.catch(() => undefined);
+    return {
+      client,
+      async place(data) {
+        await totals.waitFor((await client.produce({ namespace: '/orders', data, tags: [`customer:${data}`] })).id);
+      },
+      stop() {
+        stop.abort();
+        return running;
+      },
+    };
+  }
+
+  /** Starts the application, places orders, and stops it when it has handled them. */
+  async order(...texts: string[]): Promise<void> {
+    const { client, place, stop } = this.startApplication();
+    for (const text of texts) await place(text);
+    await client.projection('totals').waitFor();
     await until('the worker is done', async () => (await client.group('billing').info()).lag === 0);
-    stop.abort();
-    await running;
+    await stop();
     await until('the webhook is done', async () => {
       const { lag, pausedFor } = await client.webhook('shop').info();
       return lag === 0 || pausedFor !== '';
@@ -77,6 +100,16 @@ class Shop {
     for (const stream of ['default', 'orders']) await untilUploaded(this.admin(stream), this.backup);
   }
 
+  private wordsOf(line: string): string[] {
+    const localized = (word: string): string =>
+      word
+        .replace('s3://backups/shop', this.backup.url)
+        .replace('backup.key', this.backup.backupKey)
+        .replace('2027-01-05T14:00Z', this.through)
+        .replace(/^\/var\/lib\/flotilla|^\/srv\/staging/, this.cluster.dataDir);
+    return line.trim().split(/ +/).map(localized);
+  }
+
   /** Runs the drill's next block of commands, and returns their output. */
   async next(): Promise<string> {
     const { dataDir, key, nodes } = this.cluster;
@@ -84,15 +117,9 @@ class Shop {
       FLOTILLA_CLIENT_HOST: nodes.map(({ address }) => address).join(),
       FLOTILLA_CLIENT_CLUSTER_KEY: key.path,
     };
-    const localized = (word: string): string =>
-      word
-        .replace('s3://backups/shop', this.backup.url)
-        .replace('backup.key', this.backup.backupKey)
-        .replace('2027-01-05T14:00Z', this.through)
-        .replace(/^\/var\/lib\/flotilla|^\/srv\/staging/, dataDir);
     let output = '';
     for (const line of (this.blocks.shift() ?? assert.fail('the drill has no more commands')).split('\n')) {
-      const [program, ...args] = line.trim().split(/ +/).map(localized);
+      const [program, ...args] = this.wordsOf(line);
       if (program === 'rm' && args.at(-1)?.startsWith(dataDir)) execFileSync(program, args);
       else {
         assert.equal(program, 'flotilla');
@@ -105,12 +132,15 @@ class Shop {
     return output;
   }
 
-  async expectFindings(expected: readonly RegExp[]): Promise<void> {
+  async expectFindings(steps: readonly RegExp[]): Promise<void> {
+    const expected = this.aged ? [...steps, /consumer group "mail" has \d+ parked/] : steps;
+    // While steps remain, the application is down, and its events wait.
+    const options = steps.length > 0 ? { stalledAfterMs: 3_600_000 } : {};
     const admin = this.admin();
     let found: string[] = [];
     const matches = async (): Promise<boolean> => {
-      found = (await admin.diagnose()).flatMap(({ check, evidence }) =>
-        MACHINE_CHECKS.includes(check) ? [] : evidence,
+      found = (await admin.diagnose(options)).flatMap(({ check, evidence, command }) =>
+        MACHINE_CHECKS.includes(check) ? [] : `${evidence}: ${command}`,
       );
       return found.length === expected.length && expected.every((each) => found.some((text) => each.test(text)));
     };
@@ -122,20 +152,50 @@ class Shop {
     rmSync(this.cluster.dataDir, { recursive: true });
   }
 
-  async finishRestore(): Promise<void> {
+  /** Checks that a restore has printed the manual's steps and commands, in the same order. */
+  private expectSteps(output: string): void {
+    const [first, ...printed] = output.split(/^\d+\. /m).slice(1);
+    assert.match(first ?? '', /^Start the node: .* --backup-url /);
+    const titles = [...sectionOf(FINISH).matchAll(/^\d+\. \*\*(.+?)\*\*/gm)].map(([, title = '']) =>
+      title.replace(/[`.]/g, ''),
+    );
+    assert.deepEqual(
+      printed.map((step, at) => step.slice(0, titles[at]?.length)),
+      titles,
+    );
+    const commands = commandsOf(FINISH).map((line) => this.wordsOf(line).join(' '));
+    assert.deepEqual(
+      output.match(/\brm \S+|flotilla .* --stream orders$|flotilla doctor/gm),
+      commands.filter((line) => !line.startsWith('flotilla erase ')),
+    );
+  }
+
+  /** `output` is that of the restore. */
+  async finishRestore(output: string): Promise<void> {
+    this.expectSteps(output);
+    for (const { logPath } of this.cluster.nodes) rmSync(logPath);
     this.cluster.node(1).start();
     await this.cluster.ready();
     await this.expectFindings([
-      /--peer-addr .* is ignored/,
       /has 1 of at least 3 nodes/,
       /revocations/,
-      /projection "totals" may contain/,
-      /webhook "shop" was paused/,
-      /nightly.* is paused/,
+      /flotilla projection rebuild totals/,
+      /flotilla webhook resume shop/,
+      /flotilla recurring resume nightly/,
+      ...(this.aged ? [/flotilla projection rebuild revenue/] : []),
     ]);
     await this.cluster.start();
-    this.blocks.push(...commandsOf('Finish the restore'));
-    while (this.blocks.length > 0) await this.next();
+    if (this.aged) {
+      await this.admin('default').projection(REVENUE_PROJECTION.name).rebuild();
+      await buildProjection(this.admin('default'), REVENUE_PROJECTION.name, REVENUE_PROJECTION.glob);
+    }
+    this.blocks.push(...commandsOf(FINISH));
+    while (this.blocks.length > 1) assert.doesNotMatch(await this.next(), /^warning/m);
+    // This restarts the application, which handles the orders that were in flight at the last upload.
+    await this.order();
+    await this.next();
+    for (const { logPath } of this.cluster.nodes)
+      assert.deepEqual(readFileSync(logPath, 'utf8').match(/.*"level":"(warn|error)".*/g) ?? [], []);
   }
 
   /** Checks that the application continues where the restored events end, and its worker repeats none. */
@@ -153,26 +213,53 @@ class Shop {
   }
 }
 
+function sectionOf(title: string): string {
+  return SECTIONS.find((each) => each.startsWith(`${title}\n`)) ?? assert.fail(`no section "${title}"`);
+}
+
 /** Returns a section's shell blocks, except those that start a node, which needs the test's ports. */
 function commandsOf(title: string): string[] {
-  const section = SECTIONS.find((each) => each.startsWith(`${title}\n`)) ?? assert.fail(`no section "${title}"`);
-  return [...section.matchAll(/```sh\n(.*?)```/gs)]
+  return [...sectionOf(title).matchAll(/```sh\n(.*?)```/gs)]
     .map(([, block = '']) => block.replaceAll('\\\n', '').trim())
     .filter((block) => !block.startsWith('flotilla -d '));
 }
 
-function drill(title: string, nodes: number, body: (shop: Shop, t: TestContext) => Promise<void>): void {
+/** The nodes and commands inherit the server's variables from this process. */
+async function startBucket(): Promise<AsyncDisposable & { readonly url: string }> {
+  const { url, env, stop } = await startS3('seaweedfs');
+  const before = process.env;
+  process.env = { ...before, ...env };
+  return {
+    url,
+    async [Symbol.asyncDispose]() {
+      await stop();
+      process.env = before;
+    },
+  };
+}
+
+interface Setup {
+  readonly nodes: number;
+  /** Starts on an aged store, and uploads to an S3 server instead of a directory. */
+  readonly isAged?: boolean;
+}
+
+function drill(title: string, { nodes, isAged }: Setup, body: (shop: Shop, t: TestContext) => Promise<void>): void {
   const blocks = commandsOf(title);
   test(`drill: ${title}`, async (t) => {
     const root = await scratchDirectory(t);
-    const backup = { url: pathToFileURL(join(root, 'bucket')).href, backupKey: join(root, 'backup.key') };
+    await using bucket = isAged ? await startBucket() : undefined;
+    const url = bucket?.url ?? pathToFileURL(join(root, 'bucket')).href;
+    const backup = { url, backupKey: join(root, 'backup.key') };
     writeFileSync(backup.backupKey, generateBackupKey(), { mode: 0o600 });
     const receiver = await Receiver.start();
     afterwards(t, () => receiver.stop());
     const uploads = ['--backup-url', backup.url, '--backup-key', backup.backupKey, '--backup-interval', '200ms'];
     const args = [...uploads, '--webhook-allow', '127.0.0.1/32'];
-    await withReadyCluster({ nodes, args, isSecure: true }, async (cluster) => {
+    await withCluster({ nodes, args, isSecure: true }, async (cluster) => {
       const shop = new Shop(cluster, backup, receiver, blocks);
+      if (isAged) shop.aged = await startOnAgedStore(cluster, { commands: AGED_COMMANDS });
+      else await cluster.start();
       const admin = shop.admin();
       await admin.createStream('orders');
       await admin.webhook('shop').create({ url: receiver.url });
@@ -189,24 +276,24 @@ function drill(title: string, nodes: number, body: (shop: Shop, t: TestContext) 
   });
 }
 
-drill('Wrong retention', 1, async (shop) => {
+drill('Wrong retention', { nodes: 1 }, async (shop) => {
   const admin = shop.admin();
   await admin.setStream({ maxEvents: 1 });
   await shop.order('d');
   await until('retention has run', async () => (await admin.stream()).events === 1);
   await shop.uploaded();
-  assert.match(await shop.next(), /orders: events 1 to 4 of/);
+  assert.match(await shop.next(), /orders: events 1 to 4, /);
   await shop.next();
   await shop.expectWorking(['a', 'b', 'c', 'd']);
 });
 
-drill('A deleted stream', 3, async (shop) => {
+drill('A deleted stream', { nodes: 3 }, async (shop) => {
   await shop.admin().deleteStream('orders');
   assert.match(await shop.next(), /flotilla webhook resume shop --stream orders/);
   await shop.expectWorking(['a', 'b', 'c']);
 });
 
-drill('Restore to a point in time', 3, async (shop) => {
+drill('Restore to a point in time', { nodes: 3 }, async (shop) => {
   shop.through = new Date(await momentBetween()).toISOString();
   await shop.admin().setStream({ maxEvents: 2 });
   await shop.admin().createStream('junk');
@@ -214,10 +301,11 @@ drill('Restore to a point in time', 3, async (shop) => {
   await shop.admin('default').produce({ namespace: '/notes', data: 'garbage' });
   await shop.order('garbage');
   await shop.uploaded();
-  assert.match(await shop.next(), /orders: events 1 to 3 of/);
+  assert.match(await shop.next(), /orders: events 1 to 3, /);
   await shop.loseNodes('SIGTERM');
-  assert.match(await shop.next(), /warning: API keys that were revoked .*: payments\n/);
-  await shop.finishRestore();
+  const output = await shop.next();
+  assert.match(output, /^warning: API keys that were revoked .*: payments\nActor/);
+  await shop.finishRestore(output);
   await shop.expectWorking(['a', 'b', 'c']);
   assert.deepEqual(await textsOf(shop.admin('default')), ['note']);
   assert.deepEqual(
@@ -226,17 +314,39 @@ drill('Restore to a point in time', 3, async (shop) => {
   );
 });
 
-drill('Loss of all nodes', 3, async (shop) => {
+drill('Loss of all nodes', { nodes: 3, isAged: true }, async (shop) => {
+  const { client, place, stop } = shop.startApplication();
+  // The manual's steps erase this customer.
+  await place('7');
+  const sent = ['a', 'b', 'c'];
+  const ordering = assert.rejects(async () => {
+    for (;;) {
+      const text = `order-${sent.length}`;
+      sent.push(text);
+      await place(text);
+    }
+  });
+  const admin = shop.admin();
+  const reported = await until('more orders are backed up', async () => {
+    const { lastCounter = 0 } = (await admin.backupStatus()).streams.find(({ stream }) => stream === 'orders') ?? {};
+    return lastCounter >= 20 && lastCounter;
+  });
   await shop.loseNodes('SIGKILL');
+
   const output = await shop.next();
-  assert.match(output, /--backup-url.*--peer-addr.*revocations.*webhook resume shop.*projection list/s);
-  assert.doesNotMatch(output, /warning/);
-  await shop.finishRestore();
-  await shop.expectWorking(['a', 'b', 'c']);
+  assert.doesNotMatch(output, /warning|this copy/);
+  const restored = Number(/orders: events 1 to (\d+), /.exec(output)?.[1]);
+  assert.ok(restored >= reported, output);
+  await shop.finishRestore(output);
+  await Promise.all([Promise.allSettled([stop(), client.close()]), ordering]);
+  await shop.expectWorking(sent.slice(0, restored - 1));
+  await shop.aged?.verify();
   await shop.uploaded();
+  const { url, backupKey } = shop.backup;
+  assert.match(await outputOf(['backups', 'verify', url, '--backup-key', backupKey]), /^History .* is valid\n$/s);
 });
 
-drill('From a backup', 1, async (shop, t) => {
+drill('From a backup', { nodes: 1 }, async (shop, t) => {
   const production = shop.admin();
   await withCluster({ nodes: 1, args: ['--no-webhooks'], isSecure: true }, async (staging) => {
     shop.cluster = staging;
