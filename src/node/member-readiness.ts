@@ -5,6 +5,9 @@ import type { ClusterMember } from './cluster-member.js';
 const POLL_MS = 10;
 const POLL_MS_MAX = 250;
 
+/** A normal part of every start, unlike the other reasons why a member is not ready. */
+export const CATCHING_UP = 'catching up with the cluster metadata';
+
 /** Decides whether a member can serve requests, including those that need the cluster's catalogue or a leader. */
 export class MemberReadiness {
   private readonly member: ClusterMember;
@@ -20,7 +23,7 @@ export class MemberReadiness {
     const { blockers } = this;
     const diverged = this.member.diverged.slice(0, LIMITS.streamsInWarning).map(({ report }) => report);
     if (diverged.length > 0) return [...diverged, ...blockers];
-    return blockers.length > 0 || this.hasCaughtUp ? blockers : ['catching up with the cluster metadata'];
+    return blockers.length > 0 || this.hasCaughtUp ? blockers : [CATCHING_UP];
   }
 
   /** Resolves when the member is first ready, or `isServing` returns false. */

@@ -17,7 +17,7 @@ import { DirectoryOrigin } from './directory-origin.js';
 import { createInitialAdmin } from './initial-admin.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
-import { MemberReadiness } from './member-readiness.js';
+import { CATCHING_UP, MemberReadiness } from './member-readiness.js';
 import type { NodeParts } from './node-parts.js';
 import { mirrorBudgets, mirrorCertificate } from './observers.js';
 import { requireNoRunningOriginal } from './running-original.js';
@@ -358,7 +358,8 @@ export class FlotillaNode implements NodeBackend {
     return setInterval(() => {
       const reasons = this.phase === 'serving' ? this.reasonsNotReady() : [];
       const text = reasons.join('; ');
-      if (text !== '' && text !== lastLogged) this.parts.logging.logger('node').warn({ reasons }, 'not ready');
+      const level = text === CATCHING_UP ? 'info' : 'warn';
+      if (text !== '' && text !== lastLogged) this.parts.logging.logger('node')[level]({ reasons }, 'not ready');
       lastLogged = text;
     }, LIMITS.leaderCheckMs).unref();
   }

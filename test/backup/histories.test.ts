@@ -74,6 +74,20 @@ test('a successor erases from all its ancestors, and later expires them', async 
   assert.equal(third.backup.status().streams[0]?.hasRelatives, false);
 });
 
+test('a replaced history needs a separate erasure only if it has events that the successor lacks', async () => {
+  for (const [records, firstCounter, expected] of [
+    [3, 1, false],
+    [2, 1, true],
+    [3, 2, true],
+  ] as const) {
+    const { site, original } = await populated();
+    const successor = await site.restore(original, 'second', true, records);
+    successor.main.retainFrom(firstCounter);
+    await successor.round();
+    assert.equal(successor.backup.status().streams[0]?.hasRelatives, expected);
+  }
+});
+
 test('a replaced cluster that keeps uploading reports it, and restores do not silently skip it', async () => {
   const { site, original, chosen } = await populated();
   const rehearsal = await site.restore(original, 'rehearsal', true);

@@ -16,7 +16,7 @@ import {
   siblingsOf,
 } from './lineage.js';
 import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.js';
-import { missedUploads } from './succession.js';
+import { containsAllOf, missedUploads } from './succession.js';
 import { UnrelatedHistories } from './unrelated-histories.js';
 
 export interface ContinuousBackupOptions extends Bucket {
@@ -150,13 +150,16 @@ export class ContinuousBackup {
     const { state } = this.writer.view;
     const listed = new Set(state.listed);
     const others = [state, ...this.ancestors.map(({ view }) => view.state)].flatMap(({ streams }) => streams);
-    const names = new Set(
-      others.flatMap(({ name, incarnation }) => (listed.has(incarnation) ? [] : name.toLowerCase())),
+    const current = state.streams.filter(({ incarnation }) => listed.has(incarnation));
+    const byName = new Map(current.map((stream) => [stream.name.toLowerCase(), stream]));
+    const withRelatives = new Set(
+      others.flatMap((other) => {
+        const stream = byName.get(other.name.toLowerCase());
+        return stream === undefined || listed.has(other.incarnation) || containsAllOf(stream, other) ? [] : stream;
+      }),
     );
     const hasOthers = this.siblings.length > 0 || this.unreadableAncestor !== undefined;
-    const streams = state.streams
-      .filter(({ incarnation }) => listed.has(incarnation))
-      .map((stream) => this.statusOf(stream, hasOthers || names.has(stream.name.toLowerCase())));
+    const streams = current.map((stream) => this.statusOf(stream, hasOthers || withRelatives.has(stream)));
     return { history: this.id, uploadedMs: state.uploadedMs, streams, problems: this.problems() };
   }
 

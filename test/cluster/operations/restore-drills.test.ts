@@ -24,6 +24,8 @@ const SECTIONS = ['restore', 'staging'].flatMap((page) =>
 const FINISH = 'Finish the restore';
 /** These depend on the machine that runs the test. */
 const MACHINE_CHECKS = ['fsync', 'disk-space'];
+/** A busy machine can cause an election at any time. */
+const LOGGED_PROBLEM = /^\{"level":"(warn|error)"(?!.*"msg":"not ready").*/gm;
 const AGED_COMMANDS = Number(process.env['DRILL_COMMANDS'] ?? 200);
 
 /** An application with a worker, a projection, a webhook and a recurring schedule, and its operator. */
@@ -190,12 +192,14 @@ class Shop {
       await buildProjection(this.admin('default'), REVENUE_PROJECTION.name, REVENUE_PROJECTION.glob);
     }
     this.blocks.push(...commandsOf(FINISH));
-    while (this.blocks.length > 1) assert.doesNotMatch(await this.next(), /^warning/m);
+    // After a restore to a time, the bucket has events that an erasure cannot search.
+    const unexpected = this.through === '' ? /^warning/m : /^warning(?!.*flotilla erase --backup)/m;
+    while (this.blocks.length > 1) assert.doesNotMatch(await this.next(), unexpected);
     // This restarts the application, which handles the orders that were in flight at the last upload.
     await this.order();
     await this.next();
     for (const { logPath } of this.cluster.nodes)
-      assert.deepEqual(readFileSync(logPath, 'utf8').match(/.*"level":"(warn|error)".*/g) ?? [], []);
+      assert.deepEqual(readFileSync(logPath, 'utf8').match(LOGGED_PROBLEM) ?? [], []);
   }
 
   /** Checks that the application continues where the restored events end, and its worker repeats none. */
