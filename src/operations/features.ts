@@ -220,7 +220,7 @@ export const FEATURES = {
 
   // Release 0.5.0
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
-  deletedBacklogs: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
+  deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },
   sparseCheckpoints: { version: VERSION_7, name: 'deleting the checkpoints of old segments' },
   // Earlier releases would take too long to apply the progress of that many jobs.

@@ -1,4 +1,4 @@
-import type { DeletedBacklog } from '../../machine/cluster/index.js';
+import type { DeletedEnd } from '../../machine/cluster/index.js';
 import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../wire/index.js';
 
 export interface TimedCatalogue {
@@ -23,7 +23,7 @@ export interface BackupSource {
   readonly catalogues: readonly TimedCatalogue[];
   /** By incarnation, the index up to which the cluster has recorded uploads to this history. */
   readonly recorded?: ReadonlyMap<string, number>;
-  readonly deleted?: readonly DeletedBacklog[];
+  readonly deleted?: readonly DeletedEnd[];
   /** Whether the stream is known to have nothing to upload after this index. This lets idle streams stay quiescent. */
   isUnchanged?(stream: CopiedStream, index: number): boolean;
   /**

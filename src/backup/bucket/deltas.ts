@@ -1,4 +1,4 @@
-import type { DeletedBacklog } from '../../machine/cluster/index.js';
+import type { DeletedEnd } from '../../machine/cluster/index.js';
 import { type CounterRange, type RecurringErasure, withLinkExtent, without } from '../../machine/stream/index.js';
 import { isSamePosition } from '../../wire/index.js';
 import { type CheckpointNotes, type ChunkNotes, unexplainedBlanks } from '../model/chunk-builder.js';
@@ -51,7 +51,7 @@ export interface Delta {
     recurring?: RecurringErasure;
   }[];
   /** The deleted streams whose end the backup lacks. */
-  readonly deleted?: readonly DeletedBacklog[];
+  readonly deleted?: readonly DeletedEnd[];
   /** By incarnation, the last uploaded index of each stream that `catalogues` deletes. It reveals a loss. */
   readonly ends?: Readonly<Record<string, number>>;
   /** Present in the last delta of a round. */
@@ -92,9 +92,9 @@ export async function applyDelta(
     if (stream !== undefined && !stream.erasures.some(({ id }) => id === erasure.id))
       streams.set(incarnation, { ...stream, erasures: [...stream.erasures, { uploadedMs: stamp, ...erasure }] });
   }
-  for (const backlog of delta?.deleted ?? []) {
-    const stream = streams.get(backlog.incarnation);
-    if (stream !== undefined) streams.set(backlog.incarnation, withBacklog(stream, backlog));
+  for (const end of delta?.deleted ?? []) {
+    const stream = streams.get(end.incarnation);
+    if (stream !== undefined) streams.set(end.incarnation, withEnd(stream, end));
   }
   for (const incarnation of Object.keys(ends)) {
     const stream = streams.get(incarnation);
@@ -134,7 +134,7 @@ function timesAfter(before: HistoryState, { number, stamp }: ObjectName): Partia
 }
 
 /** Returns the same object if the stream lacks nothing, or already shows what it lacks. */
-export function withBacklog(stream: StreamState, { lastCounter, erasureIndex }: DeletedBacklog): StreamState {
+export function withEnd(stream: StreamState, { lastCounter, erasureIndex }: DeletedEnd): StreamState {
   const { index, nextCounter } = tailOfStream(stream);
   const marked = lastCounter < nextCounter || stream.isTruncated ? stream : { ...stream, isTruncated: true };
   if (erasureIndex <= index || stream.runs.every(({ lacksErasures }) => lacksErasures)) return marked;

@@ -9,7 +9,7 @@ import {
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
 import type { BackupSource, TimedCatalogue } from './backup-source.js';
 import { DeltaWriter, type NewPiece } from './delta-writer.js';
-import { type RoundReport, withBacklog } from './deltas.js';
+import { type RoundReport, withEnd } from './deltas.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
 import { byIncarnation, digestOf, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
 import { damagesOf, EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
@@ -162,9 +162,9 @@ export class HistoryWriter {
     const report = reportOf(state, [...listed], outcomes, startedMs);
     const { behind, repaired } = report;
     const isSame = behind.length === Object.keys(state.behind).length && behind.every((each) => each in state.behind);
-    const deleted = (source.deleted ?? []).filter((backlog) => {
-      const stream = stored.get(backlog.incarnation);
-      return stream !== undefined && !listed.has(stream.incarnation) && withBacklog(stream, backlog) !== stream;
+    const deleted = (source.deleted ?? []).filter((end) => {
+      const stream = stored.get(end.incarnation);
+      return stream !== undefined && !listed.has(stream.incarnation) && withEnd(stream, end) !== stream;
     });
     if (deltas.isUsed || deleted.length > 0 || repaired.length > 0 || !isSame) {
       await deltas.finish({ round: report, ...(deleted.length > 0 && { deleted }) });

@@ -20,14 +20,14 @@ export interface UploadedStream extends BackupPosition {
 }
 
 /** The end of a stream that was about to be deleted. The uploader compares the bucket with it. */
-export interface DeletedBacklog {
+export interface DeletedEnd {
   readonly incarnation: string;
   readonly lastCounter: number;
   /** The index of the last erasure record, or 0. */
   readonly erasureIndex: number;
 }
 
-const DELETED_BACKLOGS_MAX = 1000;
+const DELETED_ENDS_MAX = 1000;
 
 /** What the cluster knows of its backups, by Raft group. An uploader continues from the bucket, not from this. */
 export interface Backups {
@@ -39,13 +39,13 @@ export interface Backups {
   /** Reported by `flotilla backup`. */
   readonly copied: Readonly<Record<number, BackupPosition>>;
   /** The latest ones, oldest first. Absent before cluster version 7. */
-  readonly deleted?: readonly DeletedBacklog[];
+  readonly deleted?: readonly DeletedEnd[];
 }
 
 /** The content of a `backup` record. */
 export type BackupChange =
   | ({ readonly kind: 'uploaded' } & Omit<Backups, 'copied' | 'deleted'>)
-  | { readonly kind: 'deleting'; readonly backlog: DeletedBacklog }
+  | { readonly kind: 'deleting'; readonly end: DeletedEnd }
   | ({ readonly kind: 'copied' } & Pick<Backups, 'copied'>)
   | { readonly kind: 'branched'; readonly from: string; readonly to: string };
 
@@ -67,7 +67,7 @@ export function changedBackups(
     case 'copied':
       return { ...backups, copied: existing({ ...backups.copied, ...change.copied }) };
     case 'deleting':
-      return { ...backups, deleted: [...(backups.deleted ?? []), change.backlog].slice(-DELETED_BACKLOGS_MAX) };
+      return { ...backups, deleted: [...(backups.deleted ?? []), change.end].slice(-DELETED_ENDS_MAX) };
     case 'branched':
       return change.from === backups.branch ? { ...backups, branch: change.to, uploaded: {} } : backups;
     case 'uploaded': {

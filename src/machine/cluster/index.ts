@@ -14,7 +14,7 @@ export {
   type BackupChange,
   type BackupPosition,
   type Backups,
-  type DeletedBacklog,
+  type DeletedEnd,
   hasBackup,
   type UploadedStream,
 } from './backups.js';

@@ -90,8 +90,8 @@ export class NodeBackup implements BackupAgent {
         `stream "${entry.name}" is being deleted, but its backup may lack ${missing.join(' and ')}`,
       );
     // A complete backup needs this too, in case its newest objects are lost.
-    const backlog = { incarnation: entry.incarnation, lastCounter, erasureIndex };
-    if (cluster.has(FEATURES.deletedBacklogs)) await cluster.changeBackups({ kind: 'deleting', backlog });
+    const end = { incarnation: entry.incarnation, lastCounter, erasureIndex };
+    if (cluster.has(FEATURES.deletedEnds)) await cluster.changeBackups({ kind: 'deleting', end });
   }
 
   heads(): ReplicaHead[] {
