@@ -16,7 +16,7 @@ import { Receiver } from '../../support/clients/receiver.js';
 import { runCli } from '../../support/processes/cli.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { startS3 } from '../../support/s3-servers.js';
-import { until } from '../../support/until.js';
+import { DEADLINE_MS, until } from '../../support/until.js';
 
 const SECTIONS = ['restore', 'staging'].flatMap((page) =>
   readFileSync(`docs/operations/${page}.md`, 'utf8').split(/^## /m),
@@ -27,6 +27,9 @@ const MACHINE_CHECKS = ['fsync', 'disk-space'];
 /** A busy machine can cause an election at any time. */
 const LOGGED_PROBLEM = /^\{"level":"(warn|error)"(?!.*"msg":"not ready").*/gm;
 const AGED_COMMANDS = Number(process.env['DRILL_COMMANDS'] ?? 200);
+const TIMEOUT_MS = DEADLINE_MS + AGED_COMMANDS;
+/** The manual's steps erase this customer. */
+const ERASED_CUSTOMER = '7';
 
 /** An application with a worker, a projection, a webhook and a recurring schedule, and its operator. */
 class Shop {
@@ -50,7 +53,7 @@ class Shop {
 
   admin(stream = 'orders'): FlotillaClient {
     const { ca, identity } = this.cluster.key;
-    return this.cluster.client({ ca, identity, stream });
+    return this.cluster.client({ ca, identity, stream, timeoutMs: TIMEOUT_MS });
   }
 
   startApplication(): { client: FlotillaClient; place(text: string): Promise<void>; stop(): Promise<unknown> } {
@@ -146,7 +149,7 @@ class Shop {
       );
       return found.length === expected.length && expected.every((each) => found.some((text) => each.test(text)));
     };
-    await until(`doctor reports [${expected}]`, matches, { state: () => found.join('\n') });
+    await until(`doctor reports [${expected}]`, matches, { timeoutMs: TIMEOUT_MS, state: () => found.join('\n') });
   }
 
   async loseNodes(signal: NodeJS.Signals): Promise<void> {
@@ -262,7 +265,11 @@ function drill(title: string, { nodes, isAged }: Setup, body: (shop: Shop, t: Te
     const args = [...uploads, '--webhook-allow', '127.0.0.1/32'];
     await withCluster({ nodes, args, isSecure: true }, async (cluster) => {
       const shop = new Shop(cluster, backup, receiver, blocks);
-      if (isAged) shop.aged = await startOnAgedStore(cluster, { commands: AGED_COMMANDS });
+      if (isAged)
+        shop.aged = await startOnAgedStore(cluster, {
+          commands: AGED_COMMANDS,
+          writtenBy: process.env['DRILL_WRITTEN_BY'],
+        });
       else await cluster.start();
       const admin = shop.admin();
       await admin.createStream('orders');
@@ -298,6 +305,7 @@ drill('A deleted stream', { nodes: 3 }, async (shop) => {
 });
 
 drill('Restore to a point in time', { nodes: 3 }, async (shop) => {
+  await shop.order(ERASED_CUSTOMER);
   shop.through = new Date(await momentBetween()).toISOString();
   await shop.admin().setStream({ maxEvents: 2 });
   await shop.admin().createStream('junk');
@@ -305,7 +313,7 @@ drill('Restore to a point in time', { nodes: 3 }, async (shop) => {
   await shop.admin('default').produce({ namespace: '/notes', data: 'garbage' });
   await shop.order('garbage');
   await shop.uploaded();
-  assert.match(await shop.next(), /orders: events 1 to 3, /);
+  assert.match(await shop.next(), /orders: events 1 to 4, /);
   await shop.loseNodes('SIGTERM');
   const output = await shop.next();
   assert.match(output, /^warning: API keys that were revoked .*: payments\nActor/);
@@ -320,8 +328,7 @@ drill('Restore to a point in time', { nodes: 3 }, async (shop) => {
 
 drill('Loss of all nodes', { nodes: 3, isAged: true }, async (shop) => {
   const { client, place, stop } = shop.startApplication();
-  // The manual's steps erase this customer.
-  await place('7');
+  await place(ERASED_CUSTOMER);
   const sent = ['a', 'b', 'c'];
   const ordering = assert.rejects(async () => {
     for (;;) {
