@@ -8,7 +8,7 @@ import { DescendantLog } from '../../src/offline/restore/descent.js';
 import type { LogRecord, LogTail } from '../../src/wire/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { scaled } from '../support/scale.js';
-import { World } from './history-steps.js';
+import { type Format, World } from './history-steps.js';
 
 const STEPS = 70;
 const { HISTORY_SEED, HISTORY_SEEDS } = process.env;
@@ -33,9 +33,9 @@ const CHOICES = Object.entries(WEIGHTS).flatMap(([name, weight]) =>
   Array.from({ length: weight }, () => name as keyof typeof WEIGHTS),
 );
 
-async function runSeed(context: TestContext, seed: number): Promise<ReadonlySet<string>> {
+async function runSeed(context: TestContext, seed: number, format: Format): Promise<ReadonlySet<string>> {
   const choose = seededRandom(seed);
-  const world = new World(context, await scratchDirectory(context), seededRandom(-seed));
+  const world = new World(context, await scratchDirectory(context), seededRandom(-seed), format);
   const { retentionCheckMs, purgeDelayMs } = LIMITS;
   Object.assign(LIMITS, { retentionCheckMs: 10, purgeDelayMs: seed % 2 === 0 ? 5 : purgeDelayMs });
   const steps: string[] = [];
@@ -59,9 +59,10 @@ async function runSeed(context: TestContext, seed: number): Promise<ReadonlySet<
 
 test('what is readable and what the calls report equal the model', async (context) => {
   const reached = new Set<string>();
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
-    await context.test(`seed ${seed}`, async (own) => {
-      for (const each of await runSeed(own, seed)) reached.add(each);
+  for (const [format, seeds] of [['directory', SEEDS], ['bucket', Math.ceil(SEEDS / 2)]] as const)
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++)
+    await context.test(`seed ${seed} in a ${format}`, async (own) => {
+      for (const each of await runSeed(own, seed, format)) reached.add(each);
     });
   if (HISTORY_SEED !== undefined) return;
   assert.deepEqual([...reached].sort(), [
@@ -104,7 +105,7 @@ for (const [name, plant] of Object.entries(HISTORY_SEED === undefined ? PLANTED_
   test(`the model detects a planted bug: ${name}`, async (context) => {
     plant(context.mock);
     const search = async (): Promise<void> => {
-      for (const seed of consecutive(2, 20)) await runSeed(context, seed);
+      for (const seed of consecutive(2, 20)) await runSeed(context, seed, 'directory');
     };
     await assert.rejects(search, ({ cause, message }: Error) => {
       context.diagnostic(message.replace(/\n[\s\S]*(HISTORY_SEED=\d+).*/, ' $1'));

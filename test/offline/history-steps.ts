@@ -4,10 +4,13 @@ import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import type { FlotillaClient } from '../../src/client/index.js';
 import {
+  type BackupSummary,
   backUp,
   type ExportedErasure,
+  listBackupHistories,
   previewRestore,
   recoverSurvivor,
   restoreFrom,
@@ -22,10 +25,14 @@ import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-
 import { assertEqualsModel, assertPosition, type Entry, EVERYTHING, History, ids } from './history-model.js';
 import { runNode } from './rescue-fixture.js';
 
+export type Format = 'directory' | 'bucket';
+
 interface Copy {
   readonly path: string;
   readonly history: History;
 }
+
+const bucketOf = (dataDir: string): string => `${dataDir}-bucket`;
 
 export class World {
   /** The situations that this run has reached. */
@@ -33,6 +40,7 @@ export class World {
   private readonly context: TestContext;
   private readonly root: string;
   private readonly random: () => number;
+  private readonly format: Format;
   private serial = 0;
   private running: { readonly dataDir: string; readonly client: FlotillaClient; stop(): Promise<void> } | undefined;
   private history = new History();
@@ -49,7 +57,8 @@ export class World {
   private readonly database = new Database();
   private databaseBuild = 0;
 
-  constructor(context: TestContext, root: string, random: () => number) {
+  constructor(context: TestContext, root: string, random: () => number, format: Format) {
+    this.format = format;
     this.context = context;
     this.root = root;
     this.random = random;
@@ -176,13 +185,10 @@ export class World {
   }
 
   async backUp(): Promise<void> {
-    const path = this.newPath();
-    if (this.continuable !== undefined) cpSync(this.continuable, path, { recursive: true });
-    const { backup } = await backUp({ client: this.client, stream: 'default', directory: path });
+    const backup = await (this.format === 'bucket' ? this.copyBucket() : this.updateDirectory());
     assert.equal(backup.lastCounter, this.lastCounter, 'the end of the backup');
-    this.backups.push({ path, history: this.history.clone(), firstCounter: backup.firstCounter });
+    this.backups.push({ path: backup.directory, history: this.history.clone(), firstCounter: backup.firstCounter });
     if (backup.firstCounter > 2 ** 32) this.reached.add('a gap that only a checkpoint knows');
-    this.continuable = path;
   }
 
   async restore(): Promise<void> {
@@ -252,6 +258,23 @@ export class World {
     await this.startDescendant(survivor.path);
   }
 
+  private async updateDirectory(): Promise<BackupSummary> {
+    const directory = this.newPath();
+    if (this.continuable !== undefined) cpSync(this.continuable, directory, { recursive: true });
+    this.continuable = directory;
+    return (await backUp({ client: this.client, stream: 'default', directory })).backup;
+  }
+
+  /** A node uploads the rest when it stops. */
+  private async copyBucket(): Promise<BackupSummary> {
+    const [{ dataDir }, path] = [this.running ?? assert.fail(), this.newPath()];
+    await this.stop();
+    cpSync(bucketOf(dataDir), path, { recursive: true });
+    await this.start(dataDir);
+    const [history] = await listBackupHistories({ url: pathToFileURL(path).href });
+    return history?.streams[0] ?? assert.fail('nothing was uploaded');
+  }
+
   /** Usually applies the list to the model, and returns it. */
   private chooseList(): ExportedErasure[] | undefined {
     if (this.random() < 0.25) return undefined;
@@ -286,6 +309,7 @@ export class World {
     const { client, stop } = await runNode(this.context, dataDir, {
       'actor-id': `${FIRST_ACTOR}`,
       'segment-bytes': '1MiB',
+      ...(this.format === 'bucket' && { 'backup-url': pathToFileURL(bucketOf(dataDir)).href, 'backup-interval': '50ms' }),
     });
     this.running = { dataDir, client: client(), stop };
     // This waits for cluster version 6.

@@ -1,0 +1,117 @@
+/**
+ * Tests that a directory and a bucket apply the same erasures to a stream that is repeatedly deleted and restored under
+ * its own name. In the model, an erased id is gone from every incarnation that has it.
+ */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { consecutive, seededRandom } from '../../src/base/index.js';
+import { type BackupAllOptions, backUpAll, eraseInBackup, listForBackup, restoreInto } from '../../src/offline/index.js';
+import { scratchDirectory } from '../storage/fixture.js';
+import { FIRST_ACTOR } from '../support/ids.js';
+import { scaled } from '../support/scale.js';
+import '../support/varied-ids.js';
+import { counterOf, idsOf } from './ancestry-fixture.js';
+import { runNode } from './rescue-fixture.js';
+import { momentBetween, untilUploaded } from './restore-fixture.js';
+
+const STEPS = 24;
+const { HISTORY_SEED } = process.env;
+const SEEDS = HISTORY_SEED === undefined ? consecutive(1, scaled(3, 100)) : [Number(HISTORY_SEED)];
+const stream = 'orders';
+
+interface Incarnation {
+  readonly events: { readonly id: string; readonly tag: string }[];
+  hasErased?: boolean;
+  /** A time just before its deletion. */
+  endMs?: number;
+}
+
+async function runSeed(context: TestContext, seed: number, reached: Set<string>): Promise<void> {
+  const random = seededRandom(seed);
+  const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(random() * items.length)] ?? assert.fail();
+  const anyTag = () => pick(['a', 'b', 'c', 'd', 'e', 'f']);
+  const root = await scratchDirectory(context);
+  const [directory, url] = [join(root, 'directory'), pathToFileURL(join(root, 'bucket')).href];
+  const node = await runNode(context, root, { 'actor-id': `${FIRST_ACTOR}`, 'backup-url': url, 'backup-interval': '50ms' });
+  const store = node.client();
+  await store.createStream(stream);
+  let client = node.client({ stream });
+  let current: Incarnation = { events: [] };
+  const all = [current];
+  const withClientOf: BackupAllOptions['withClientOf'] = (name, run) => run(name === stream ? client : store);
+  const erased = new Set<string>();
+
+  async function append(): Promise<void> {
+    for (const tag of [anyTag(), anyTag(), anyTag()])
+      current.events.push({ tag, id: (await client.produce({ namespace: '/orders', tags: [tag] })).id });
+  }
+
+  async function erase(): Promise<void> {
+    const sought = anyTag();
+    await client.erase({ tags: [sought] });
+    current.hasErased = true;
+    for (const { id, tag } of current.events) if (tag === sought) erased.add(id);
+  }
+
+  async function eraseInBackups(): Promise<void> {
+    const everything = all.flatMap(({ events }) => events);
+    const [sought, isById] = [pick(everything), random() < 0.4];
+    const selected = new Set(
+      isById ? current.events.filter((each) => each === sought) : everything.filter(({ tag }) => tag === sought.tag),
+    );
+    const selector = isById ? { ids: [sought.id] } : { filter: { tags: [sought.tag] } };
+    const added = [...selected].filter(({ id }) => !erased.has(id));
+    assert.equal((await eraseInBackup({ directory, stream, ...selector })).events, added.length);
+    // A bucket also counts the events that await their purge.
+    const { events } = await eraseInBackup({ directory: url, stream, ...selector });
+    assert.ok(added.length <= events && events <= selected.size, `${events} events were erased in the bucket`);
+    for (const { id } of added) erased.add(id);
+    if (added.some((each) => !current.events.includes(each))) reached.add('an event that only an ancestor has');
+  }
+
+  async function replace(): Promise<void> {
+    const last = pick(current.events.slice(-4));
+    current.endMs = await momentBetween();
+    await store.deleteStream(stream);
+    const point = { kind: 'event', counter: counterOf(last.id) } as const;
+    await restoreInto({ client: store, backupDirectory: pick([directory, url]), stream, point });
+    client = node.client({ stream });
+    current = { events: current.events.filter(({ id }) => id <= last.id) };
+    all.push(current);
+  }
+
+  async function check(incarnation: Incarnation, backupDirectory: string, copy: string): Promise<void> {
+    const { events, endMs } = incarnation;
+    const point = endMs === undefined ? undefined : ({ kind: 'time', utcMs: endMs } as const);
+    const { warnings } = await restoreInto({ client: store, backupDirectory, sourceStream: stream, stream: copy, point });
+    const expected = events.map(({ id }) => id).filter((id) => !erased.has(id));
+    assert.deepEqual(await idsOf(node.client({ stream: copy }).read()), expected, backupDirectory);
+    const later = all.slice(all.indexOf(incarnation) + 1);
+    const isUnsearched = later.some((each) => each.hasErased && events.some((event) => !each.events.includes(event)));
+    assert.equal(/did not search/.test(warnings.join()), isUnsearched, `${backupDirectory}: ${warnings}`);
+    if (isUnsearched) reached.add('an event that a later erasure did not search');
+    await store.deleteStream(copy);
+  }
+
+  for (let step = 0; step < STEPS; step++) {
+    await (step === 0 ? append : pick([append, append, erase, eraseInBackups, replace]))();
+    for await (const result of backUpAll({ ...(await listForBackup(store)), withClientOf, directory }))
+ if ('error' in result) throw result.error;
+    await untilUploaded(client, { url });
+    const incarnation = pick(all);
+    await check(incarnation, directory, `from-directory-${step}`);
+    await check(incarnation, url, `from-bucket-${step}`);
+  }
+}
+
+test('both backup formats restore each incarnation of a stream without its erased events', async (context) => {
+  const reached = new Set<string>();
+  for (const seed of SEEDS) await context.test(`HISTORY_SEED=${seed}`, (own) => runSeed(own, seed, reached));
+  if (HISTORY_SEED !== undefined) return;
+  assert.deepEqual([...reached].sort(), [
+    'an event that a later erasure did not search',
+    'an event that only an ancestor has',
+  ]);
+});
