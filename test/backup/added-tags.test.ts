@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eraseInBucket } from '../../src/offline/backup/bucket-erasure.js';
+import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
 import { compileErasureSelector } from '../../src/wire/index.js';
 import { DAY_MS, Site } from './fixture.js';
 

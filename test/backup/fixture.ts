@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ContinuousBackupOptions } from '../../src/backup/bucket/continuous-backup.js';
 import { decodeObject } from '../../src/backup/bucket/object-format.js';
-import { type BackedUpStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.js';
+import { type BucketStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.js';
 import { ERASED_NAMESPACE } from '../../src/event/index.js';
 import { batchesOf, eventsOf, type LogRecord } from '../../src/wire/index.js';
 import { MemoryObjects } from '../support/memory-objects.js';
@@ -43,7 +43,7 @@ export class Site {
     return found;
   }
 
-  async stream(id?: string, name = 'default'): Promise<BackedUpStream> {
+  async stream(id?: string, name = 'default'): Promise<BucketStream> {
     const { streams } = await chooseHistory(this.store, { id });
     return streams.findLast((each) => each.name === name) ?? assert.fail(`no stream ${name}`);
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { chooseHistory, listHistories } from '../../src/backup/index.js';
 import { withEncryption } from '../../src/objects/encryption.js';
-import { eraseInBucket } from '../../src/offline/backup/bucket-erasure.js';
+import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
 import { compileErasureSelector } from '../../src/wire/index.js';
 import { DAY_MS, Site } from './fixture.js';
 

@@ -1,7 +1,7 @@
 /** Two writers and a reader share a faulty bucket, which must restore correctly after every request. */
 import assert from 'node:assert/strict';
 import type { BackupSource } from '../../src/backup/bucket/backup-source.js';
-import { type BackedUpStream, type ContinuousBackup, listHistories } from '../../src/backup/index.js';
+import { type BucketStream, type ContinuousBackup, listHistories } from '../../src/backup/index.js';
 import { FlotillaError, type Random, seededRandom } from '../../src/base/index.js';
 import type { ObjectStore } from '../../src/objects/index.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.js';
@@ -157,11 +157,7 @@ export class Simulation {
     }
   }
 
-  private async checkRecords(
-    stream: ModelStream,
-    { runs, gaps, erasures }: BackedUpStream,
-    end: number,
-  ): Promise<void> {
+  private async checkRecords(stream: ModelStream, { runs, gaps, erasures }: BucketStream, end: number): Promise<void> {
     if (!this.allowsGaps) assert.equal(runs.length, 1);
     for (const run of runs) {
       let index: number = run.begin.index;

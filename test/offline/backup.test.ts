@@ -19,7 +19,7 @@ test('a backup stores the records and the starting checkpoint in files of limite
   log.addMany(3);
   const manifest = await backUpRecords(path, log, log.records);
   assert.deepEqual(checksums(await recordsOf(path)), checksums(log.records));
-  const { state, ...origin } = await (await BackupFolder.open(path)).readCheckpoint();
+  const { state, ...origin } = await (await BackupFolder.open(path)).checkpoint();
   assert.deepEqual({ ...origin, state: Uint8Array.from(state) }, log.checkpoint);
   const sizes = manifest.files.map(({ bytes }) => bytes);
   assert.ok(sizes.length > 5 && sizes.filter((bytes) => bytes > 4096).length === 1, JSON.stringify(sizes));
@@ -102,7 +102,7 @@ test('verify reports corruption in any file of a backup', async (t) => {
       await assert.rejects(
         async () => {
           const folder = await BackupFolder.open(path);
-          await folder.readCheckpoint();
+          await folder.checkpoint();
           await recordsOf(path);
         },
         { code: 'DATA_LOSS' },

@@ -59,11 +59,14 @@ async function runSeed(context: TestContext, seed: number, format: Format): Prom
 
 test('what is readable and what the calls report equal the model', async (context) => {
   const reached = new Set<string>();
-  for (const [format, seeds] of [['directory', SEEDS], ['bucket', Math.ceil(SEEDS / 2)]] as const)
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++)
-    await context.test(`seed ${seed} in a ${format}`, async (own) => {
-      for (const each of await runSeed(own, seed, format)) reached.add(each);
-    });
+  for (const [format, seeds] of [
+    ['directory', SEEDS],
+    ['bucket', Math.ceil(SEEDS / 2)],
+  ] as const)
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++)
+      await context.test(`seed ${seed} in a ${format}`, async (own) => {
+        for (const each of await runSeed(own, seed, format)) reached.add(each);
+      });
   if (HISTORY_SEED !== undefined) return;
   assert.deepEqual([...reached].sort(), [
     'a copy that no list has',

@@ -309,7 +309,10 @@ export class World {
     const { client, stop } = await runNode(this.context, dataDir, {
       'actor-id': `${FIRST_ACTOR}`,
       'segment-bytes': '1MiB',
-      ...(this.format === 'bucket' && { 'backup-url': pathToFileURL(bucketOf(dataDir)).href, 'backup-interval': '50ms' }),
+      ...(this.format === 'bucket' && {
+        'backup-url': pathToFileURL(bucketOf(dataDir)).href,
+        'backup-interval': '50ms',
+      }),
     });
     this.running = { dataDir, client: client(), stop };
     // This waits for cluster version 6.

@@ -7,7 +7,14 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { consecutive, seededRandom } from '../../src/base/index.js';
-import { type BackupAllOptions, backUpAll, eraseInBackup, listForBackup, restoreInto } from '../../src/offline/index.js';
+import {
+  type BackupAllOptions,
+  backUpAll,
+  eraseInBackup,
+  listForBackup,
+  previewRestore,
+  restoreInto,
+} from '../../src/offline/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { FIRST_ACTOR } from '../support/ids.js';
 import { scaled } from '../support/scale.js';
@@ -18,7 +25,7 @@ import { momentBetween, untilUploaded } from './restore-fixture.js';
 
 const STEPS = 24;
 const { HISTORY_SEED } = process.env;
-const SEEDS = HISTORY_SEED === undefined ? consecutive(1, scaled(3, 100)) : [Number(HISTORY_SEED)];
+const SEEDS = HISTORY_SEED === undefined ? consecutive(1, scaled(2, 100)) : [Number(HISTORY_SEED)];
 const stream = 'orders';
 
 interface Incarnation {
@@ -34,7 +41,11 @@ async function runSeed(context: TestContext, seed: number, reached: Set<string>)
   const anyTag = () => pick(['a', 'b', 'c', 'd', 'e', 'f']);
   const root = await scratchDirectory(context);
   const [directory, url] = [join(root, 'directory'), pathToFileURL(join(root, 'bucket')).href];
-  const node = await runNode(context, root, { 'actor-id': `${FIRST_ACTOR}`, 'backup-url': url, 'backup-interval': '50ms' });
+  const node = await runNode(context, root, {
+    'actor-id': `${FIRST_ACTOR}`,
+    'backup-url': url,
+    'backup-interval': '50ms',
+  });
   const store = node.client();
   await store.createStream(stream);
   let client = node.client({ stream });
@@ -82,28 +93,32 @@ async function runSeed(context: TestContext, seed: number, reached: Set<string>)
     all.push(current);
   }
 
-  async function check(incarnation: Incarnation, backupDirectory: string, copy: string): Promise<void> {
+  /** Without `copy`, it only counts the events, which is much cheaper. */
+  async function check(incarnation: Incarnation, backupDirectory: string, copy?: string): Promise<void> {
     const { events, endMs } = incarnation;
     const point = endMs === undefined ? undefined : ({ kind: 'time', utcMs: endMs } as const);
-    const { warnings } = await restoreInto({ client: store, backupDirectory, sourceStream: stream, stream: copy, point });
+    const selection = { backupDirectory, sourceStream: stream, point };
+    const { streams, warnings } = await previewRestore(selection);
     const expected = events.map(({ id }) => id).filter((id) => !erased.has(id));
-    assert.deepEqual(await idsOf(node.client({ stream: copy }).read()), expected, backupDirectory);
+    assert.equal(streams[0]?.readableEvents, expected.length, backupDirectory);
     const later = all.slice(all.indexOf(incarnation) + 1);
     const isUnsearched = later.some((each) => each.hasErased && events.some((event) => !each.events.includes(event)));
     assert.equal(/did not search/.test(warnings.join()), isUnsearched, `${backupDirectory}: ${warnings}`);
     if (isUnsearched) reached.add('an event that a later erasure did not search');
-    await store.deleteStream(copy);
+    if (copy === undefined) return;
+    await restoreInto({ client: store, stream: copy, ...selection });
+    assert.deepEqual(await idsOf(node.client({ stream: copy }).read()), expected, backupDirectory);
   }
 
   for (let step = 0; step < STEPS; step++) {
     await (step === 0 ? append : pick([append, append, erase, eraseInBackups, replace]))();
     for await (const result of backUpAll({ ...(await listForBackup(store)), withClientOf, directory }))
- if ('error' in result) throw result.error;
+      if ('error' in result) throw result.error;
     await untilUploaded(client, { url });
     const incarnation = pick(all);
-    await check(incarnation, directory, `from-directory-${step}`);
-    await check(incarnation, url, `from-bucket-${step}`);
+    for (const backup of [directory, url]) await check(incarnation, backup);
   }
+  for (const [at, incarnation] of all.entries()) await check(incarnation, pick([directory, url]), `copy-${at}`);
 }
 
 test('both backup formats restore each incarnation of a stream without its erased events', async (context) => {

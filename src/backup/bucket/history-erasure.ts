@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError } from '../../base/index.js';
-import type { Erased } from '../../machine/stream/index.js';
 import type { ObjectStore } from '../../objects/index.js';
+import type { Removal } from '../model/lineage.js';
 import { DeltaWriter } from './delta-writer.js';
 import { HistoryObjects } from './history-objects.js';
 import type { StreamState } from './history-state.js';
@@ -12,7 +12,7 @@ import { Maintenance, NO_REMOVALS } from './maintenance.js';
 interface BucketErasure {
   readonly history: string;
   /** By incarnation. */
-  readonly streams: ReadonlyMap<string, Omit<Erased, 'through'>>;
+  readonly streams: ReadonlyMap<string, Removal>;
   /** Whether to delete the events now. Otherwise the cluster that maintains the history does, after its purge delay. */
   readonly purges: boolean;
   readonly utcMs: () => number;
@@ -31,7 +31,7 @@ export async function eraseInHistory(store: ObjectStore, erasure: BucketErasure)
     id,
     incarnation,
     ranges: [...counters.ranges()],
-    ...(recurring && recurring.size > 0 && { recurring: { records: recurring.encode(), through: 0 } }),
+    ...(recurring.size > 0 && { recurring: { records: recurring.encode(), through: 0 } }),
   }));
   // No cluster could upload this again, so it must not depend on one object.
   for (let copy = 0; copy < 2; copy++) await deltas.finish({ erasures });

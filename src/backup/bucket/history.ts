@@ -1,14 +1,9 @@
 import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
 import { Ancestry, type RecurringErasure } from '../../machine/stream/index.js';
+import { FEATURES, versionHas } from '../../operations/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import {
-  batchesOf,
-  type CatalogueCopy,
-  type Checkpoint,
-  type CopiedStream,
-  type LogRecord,
-  type LogTail,
-} from '../../wire/index.js';
+import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../wire/index.js';
+import type { BackedUpRun, BackedUpStream } from '../model/backed-up-stream.js';
 import type { BackupGap } from '../model/chunk-builder.js';
 import { bytesOf } from '../model/chunks.js';
 import type { HistoryObjects } from './history-objects.js';
@@ -46,18 +41,14 @@ export interface HistorySummary {
   readonly streams: number;
 }
 
-export interface BackedUpStream {
+export interface BucketStream extends BackedUpStream<BucketRun> {
   readonly name: string;
-  readonly incarnation: string;
   readonly uploadedMs: number;
   /** All records that were committed by this time are in the backup. It does not advance while the cluster is idle. */
   readonly completeMs: number | undefined;
   /** Whether the last round did not reach the stream's end, or it was deleted before one did. */
   readonly isStale: boolean;
   readonly deletedMs: number | undefined;
-  readonly ancestry: Ancestry;
-  /** Oldest first. Each gap in the log starts a new one. */
-  readonly runs: readonly BackedUpRun[];
   readonly gaps: readonly BackupGap[];
   /** The erasures of this history and its successors that a restore must still apply. Several can share an id. */
   readonly erasures: readonly BackedUpErasure[];
@@ -77,18 +68,11 @@ interface BackedUpErasure {
   readonly isRepeated: boolean;
 }
 
-export interface BackedUpRun {
-  readonly begin: LogTail;
-  readonly tail: LogTail;
+export interface BucketRun extends BackedUpRun {
   readonly bytes: number;
   readonly files: number;
   /** The lowest cluster version that supports the data. */
   readonly version: number;
-  /** Whether an erasure record was lost in a later gap, so that the run may hold erased events. */
-  readonly lacksErasures: boolean;
-  checkpoint(): Promise<Checkpoint>;
-  /** Throws DATA_LOSS when it reaches a corrupt object. The records before it are intact. */
-  records(): AsyncIterable<LogRecord[]>;
 }
 
 interface HistoryContents {
@@ -97,7 +81,7 @@ interface HistoryContents {
   readonly damage: Error | undefined;
   /** The last time at which the cluster is known to have had these accounts. */
   readonly takenMs: number;
-  readonly streams: readonly { readonly listed: CopiedStream; readonly backup: BackedUpStream }[];
+  readonly streams: readonly { readonly listed: CopiedStream; readonly backup: BucketStream }[];
   /** Streams that existed, but were never uploaded. */
   readonly missing: readonly CopiedStream[];
 }
@@ -115,7 +99,7 @@ export class History {
   /** The corruption that is known without reading any data. The streams end before it. */
   readonly damages: readonly string[];
   /** Includes deleted streams. */
-  readonly streams: readonly BackedUpStream[];
+  readonly streams: readonly BucketStream[];
   /** The history that a restore from this one replaces. It is a successor if the restore goes back beyond that. */
   readonly latest: HistorySummary;
   /** The streams that lack events because the replaced cluster kept uploading after the restore. */
@@ -269,7 +253,7 @@ export class History {
     return [...new Set([...damages, ...reader.bypassed])];
   }
 
-  private streamOf(id: string, stream: StreamState, successors: readonly LoadedHistory[]): BackedUpStream {
+  private streamOf(id: string, stream: StreamState, successors: readonly LoadedHistory[]): BucketStream {
     const { name, incarnation, uploadedMs, deletedMs } = stream;
     const erasuresOf = (history: string, erasures: readonly StoredErasure[]): BackedUpErasure[] =>
       erasures.map((stored) => {
@@ -298,7 +282,7 @@ export class History {
     };
   }
 
-  private runOf({ incarnation, version }: StreamState, run: Run): BackedUpRun {
+  private runOf({ incarnation, version }: StreamState, run: Run): BucketRun {
     const { begin, chunks, lacksErasures } = run;
     const tail = tailOfRun(run);
     return {
@@ -307,6 +291,7 @@ export class History {
       bytes: bytesOf(chunks),
       files: chunks.length,
       version,
+      mayHaveAddedTags: versionHas(version, FEATURES.addedTags),
       lacksErasures,
       checkpoint: () => this.reader.checkpoint(incarnation, begin),
       records: () => this.reader.records(incarnation, { before: begin, tail }),
@@ -315,7 +300,7 @@ export class History {
 }
 
 /** Ignores the events that a restored stream has from its ancestors, which are older than the stream. */
-async function hasOwnEventBy(stream: BackedUpStream | undefined, timeMs: number): Promise<boolean> {
+async function hasOwnEventBy(stream: BucketStream | undefined, timeMs: number): Promise<boolean> {
   const inherited = Math.max(0, ...(stream?.ancestry.ancestors ?? []).map(({ lastCounter }) => lastCounter));
   for await (const records of stream?.runs[0]?.records() ?? []) {
     const first = records.find(({ eventCount, firstCounter }) => eventCount > 0 && firstCounter > inherited);

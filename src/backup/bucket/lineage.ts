@@ -1,13 +1,8 @@
 import { CounterSet, FlotillaError } from '../../base/index.js';
-import {
-  Ancestry,
-  type CounterRange,
-  type Lineage,
-  listedCounters,
-  recurringRecordsOf,
-  without,
-} from '../../machine/stream/index.js';
+import { Ancestry, type CounterRange, recurringRecordsOf, without } from '../../machine/stream/index.js';
 import type { ObjectStore } from '../../objects/index.js';
+import type { StreamIdentity } from '../model/backed-up-stream.js';
+import { lastSearchedBy, sharedRemoval } from '../model/lineage.js';
 import { HistoryObjects } from './history-objects.js';
 import { type HistoryState, type StoredErasure, type StreamState, tailOfStream } from './history-state.js';
 import { loadOrigin } from './history-view.js';
@@ -42,11 +37,6 @@ export function isKeyMismatch(error: unknown): error is FlotillaError {
 
 export function counterSetOf(ranges: readonly CounterRange[]): CounterSet {
   return CounterSet.union(ranges.map(([first, last]) => CounterSet.range(first, last)));
-}
-
-interface ForkedLog {
-  readonly incarnation: string;
-  readonly forks?: StreamState['forks'] | undefined;
 }
 
 interface InheritedErasure extends StoredErasure {
@@ -86,50 +76,32 @@ function isRestoredAs({ name, incarnation }: StreamState, other: StreamState): b
 /** Returns the last event that all erasures in the streams which replaced this one could search, or infinity. */
 export function lastSearchedOf(stream: StreamState, own: HistoryState, successors: readonly HistoryState[]): number {
   const later = successors.flatMap(({ streams }) => streams.filter((other) => isRestoredAs(stream, other)));
-  const lastShared = (other: StreamState): number =>
-    listedCounters(lineageOf(stream), [{ ranges: [[1, Number.MAX_SAFE_INTEGER]], ...lineageOf(other) }]).last;
-  return Math.min(...[...restoredWithin(stream, own), ...later].filter(hasErasedSinceRestore).map(lastShared));
+  const erasing = [...restoredWithin(stream, own), ...later].map((other) => ({
+    erasureIndex: other.erasures.reduce((last, { index = 0 }) => Math.max(last, index), other.purgedThrough + 1),
+    ...identityOf(other),
+  }));
+  return lastSearchedBy(identityOf(stream), erasing);
 }
 
-function hasErasedSinceRestore({ forks, erasures, purgedThrough }: StreamState): boolean {
-  const restoredAt = forks.at(-1)?.index ?? 0;
-  return purgedThrough >= restoredAt || erasures.some(({ index = 0 }) => index > restoredAt);
-}
-
-function lineageOf({ incarnation, forks }: StreamState): Lineage {
-  return { incarnation, ancestors: new Ancestry(forks).ancestors };
+function identityOf({ incarnation, forks }: StreamState): StreamIdentity {
+  return { incarnation, ancestry: new Ancestry(forks) };
 }
 
 /** Returns a successor's erasures, as far as they cover events that an ancestor's stream still holds. */
 export function inheritedErasures(stream: StreamState, successor: Pick<HistoryState, 'streams'>): InheritedErasure[] {
-  const target = lineageOf(stream);
   const beyond: CounterRange = [tailOfStream(stream).nextCounter, Number.MAX_SAFE_INTEGER];
   return successor.streams.flatMap((other) => {
     if (other.purged.length + other.erasures.length === 0) return [];
-    const relative = lineageOf(other);
-    const purged = { id: 'purged', uploadedMs: 0, ranges: other.purged };
+    const purged: StoredErasure = { id: 'purged', uploadedMs: 0, ranges: other.purged };
     return [purged, ...pendingErasures(other)].flatMap((erasure) => {
       const { id, uploadedMs, ranges } = erasure;
-      const shared = [...listedCounters(target, [{ ranges, ...relative }]).ranges()];
-      const held = without(without(shared, [beyond]), stream.purged);
-      const records = heldSchedules(stream, other, erasure);
+      const removal = { counters: counterSetOf(ranges), recurring: recurringRecordsOf([erasure]) };
+      const shared = sharedRemoval(identityOf(stream), identityOf(other), removal);
+      const held = without(without([...shared.counters.ranges()], [beyond]), stream.purged);
+      const records = counterSetOf(without([...shared.recurring.ranges()], stream.purgedSchedules ?? []));
       if (held.length + records.size === 0) return [];
       const recurring = records.size > 0 && { recurring: { records: records.encode(), through: 0 } };
       return [{ id, uploadedMs, ranges: held, isRepeated: isRepeated(erasure, other), ...recurring }];
     });
   });
-}
-
-/** A restore keeps the log indexes, so they are shared like counters. */
-export function lineageByIndex({ incarnation, forks = [] }: ForkedLog): Lineage {
-  const ancestors = new Ancestry(forks).ancestors.map((each) => ({ ...each, lastCounter: each.lastIndex }));
-  return { incarnation, ancestors };
-}
-
-/** Returns the `recurring` records of another stream's erasure that this stream shares and has not purged. */
-function heldSchedules(stream: StreamState, other: StreamState, erasure: StoredErasure): CounterSet {
-  if (erasure.recurring === undefined) return CounterSet.EMPTY;
-  const ranges = [...recurringRecordsOf([erasure]).ranges()];
-  const shared = [...listedCounters(lineageByIndex(stream), [{ ranges, ...lineageByIndex(other) }]).ranges()];
-  return counterSetOf(without(shared, stream.purgedSchedules ?? []));
 }

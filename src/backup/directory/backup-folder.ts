@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { FIRST_VERSION, FlotillaError, finish, VERSION_4 } from '../../base/index.js';
-import type { Ancestry, CounterRange, LinkExtent } from '../../machine/stream/index.js';
+import { Ancestry, type CounterRange, type LinkExtent } from '../../machine/stream/index.js';
 import { isObjectUrl } from '../../objects/index.js';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
 import {
@@ -19,7 +19,7 @@ import {
   type LogTail,
   sha256Hex,
 } from '../../wire/index.js';
-import { type BackupGap, gapOf } from '../model/chunk-builder.js';
+import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.js';
 import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.js';
 
 const MANIFEST = 'manifest';
@@ -75,7 +75,7 @@ export interface BackupManifest {
 }
 
 /**
- * The backup directory of one stream:
+ * The directory with one run of a stream:
  *
  *     manifest               a checked file that lists the backup's files
  *     checkpoint             the snapshot before the first record, in its wire format
@@ -87,7 +87,7 @@ export interface BackupManifest {
  * Files are never modified. Each is written under a temporary name, fsynced and renamed, and becomes part of the backup
  * once the manifest lists it. A crash therefore leaves a valid backup, either the previous one or a later one.
  */
-export class BackupFolder {
+export class BackupFolder implements BackedUpRun, StreamIdentity {
   readonly path: string;
   readonly disk: Disk;
   private current: BackupManifest | undefined;
@@ -109,6 +109,30 @@ export class BackupFolder {
 
   get manifest(): BackupManifest | undefined {
     return this.current;
+  }
+
+  get incarnation(): string {
+    return this.requireManifest().incarnation;
+  }
+
+  get ancestry(): Ancestry {
+    return new Ancestry(this.requireManifest().forks ?? []);
+  }
+
+  get begin(): LogTail {
+    return this.requireManifest().begin;
+  }
+
+  get tail(): LogTail {
+    return tailOf(this.requireManifest());
+  }
+
+  get erasureIndex(): number {
+    return this.requireManifest().erasureIndex ?? 0;
+  }
+
+  get mayHaveAddedTags(): boolean {
+    return this.requireManifest().links !== undefined;
   }
 
   /** Returns the manifest. Throws INVALID_ARGUMENT if there is none. */
@@ -135,15 +159,16 @@ export class BackupFolder {
     }
   }
 
-  /** Opens the backups that this one continues after a gap, oldest first, unless they were deleted. */
-  async earlierParts(): Promise<BackupFolder[]> {
+  /** Opens the stream whose last run this is. Earlier runs may have been deleted. */
+  async stream(): Promise<BackedUpStream<BackupFolder>> {
     const { earlier = [], incarnation } = this.requireManifest();
-    const parts: BackupFolder[] = [];
-    for (const name of earlier) parts.push(await BackupFolder.open(join(this.path, '..', name), this.disk));
-    return parts.filter(({ path, manifest }) => path !== this.path && manifest?.incarnation === incarnation);
+    const named: BackupFolder[] = [];
+    for (const name of earlier) named.push(await BackupFolder.open(join(this.path, '..', name), this.disk));
+    const runs = named.filter(({ path, manifest }) => path !== this.path && manifest?.incarnation === incarnation);
+    return { incarnation, ancestry: this.ancestry, runs: [...runs, this] };
   }
 
-  async readCheckpoint(): Promise<Checkpoint> {
+  async checkpoint(): Promise<Checkpoint> {
     const { checkpoint, begin } = this.requireManifest();
     const decoded = decodeCheckpoint(await this.readWhole(checkpoint));
     if (decoded.before.index !== begin.index || decoded.before.checksum !== begin.checksum)
@@ -201,10 +226,6 @@ export class BackupFolder {
 function replacementOf(name: string, names: readonly string[]): string | undefined {
   const [stem] = /^(checkpoint|records-\d+-\d+)/.exec(name) ?? [name];
   return names.find((each) => each.startsWith(`${stem}-`) && !each.endsWith('.tmp'));
-}
-
-export function gapsOf({ missed = [] }: BackupManifest): BackupGap[] {
-  return missed.map(gapOf);
 }
 
 export function recordsFileName(from: number, to: number): string {

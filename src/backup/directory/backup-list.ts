@@ -64,9 +64,9 @@ export function listingOf({
 }
 
 /** Splits the name of a stream's directory into that of its first one and its number. */
-export function partOfFolder(folder: string): { readonly first: string; readonly part: number } {
-  const [, first = folder, part = 1] = /^(.*@[0-9a-f]{8})\.(\d+)$/.exec(folder) ?? [];
-  return { first, part: Number(part) };
+export function runOfFolder(folder: string): { readonly first: string; readonly run: number } {
+  const [, first = folder, run = 1] = /^(.*@[0-9a-f]{8})\.(\d+)$/.exec(folder) ?? [];
+  return { first, run: Number(run) };
 }
 
 export function nameOfListed({ folder }: ListedStream): string {

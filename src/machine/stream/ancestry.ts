@@ -1,6 +1,7 @@
 import { type Counter, counter } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { CommittedRecord } from '../state-machine.js';
+import type { Lineage } from './erasure-list.js';
 
 /** The content of an `ancestry` record, which a restore, a recovery or a repair appends (ADR 30). */
 export interface AncestryContent {
@@ -52,6 +53,15 @@ export class Ancestry {
       const shared = { lastCounter: this.lastThrough(gapStart - 1), nextCounter, lastIndex: index - 1 };
       return parents.map((incarnation) => ({ incarnation, ...shared }));
     });
+  }
+
+  /** The index of the last `ancestry` record, or 0. */
+  get lastIndex(): number {
+    return this.forks.at(-1)?.index ?? 0;
+  }
+
+  lineageOf(incarnation: string): Lineage {
+    return { incarnation, ancestors: this.ancestors };
   }
 
   descendsFrom(incarnation: string): boolean {

@@ -15,7 +15,7 @@ export interface ExportedErasure extends Lineage {
 }
 
 /** The counter up to which two streams have the same events. Undefined if they have no incarnation in common. */
-function sharedThrough(one: Lineage, other: Lineage): number | undefined {
+export function sharedThrough(one: Lineage, other: Lineage): number | undefined {
   const chainOf = ({ incarnation, ancestors = [] }: Lineage) => [
     ...ancestors,
     { incarnation, lastCounter: Number.POSITIVE_INFINITY },

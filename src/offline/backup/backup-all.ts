@@ -8,7 +8,7 @@ import {
   listingOf,
   lockClusterBackup,
   nameOfListed,
-  partOfFolder,
+  runOfFolder,
   readBackupList,
   tailOf,
   writeBackupList,
@@ -108,7 +108,7 @@ class ClusterBackup {
   /** The cluster id of each subdirectory that holds a backup. */
   private readonly held = new Map<string, string>();
   /** The number of each stream's newest subdirectory, by the name of its first. */
-  private readonly parts = new Map<string, number>();
+  private readonly runs = new Map<string, number>();
   private readonly stale: Set<string>;
   private readonly takenAt = new Date().toISOString();
   /** Set once the source is known to match the directory. */
@@ -128,42 +128,42 @@ class ClusterBackup {
     const existed = this.held.has(folder);
     const result = await this.copyInto(folder, stream, undefined);
     if (!existed || !('error' in result) || result.error.code !== 'POSITION_REMOVED') return result;
-    const { first, part } = partOfFolder(folder);
+    const { first, run } = runOfFolder(folder);
     const previous = await BackupFolder.open(join(this.options.directory, folder));
-    const continued = await this.copyInto(`${first}.${part + 1}`, stream, previous);
+    const continued = await this.copyInto(`${first}.${run + 1}`, stream, previous);
     return 'error' in continued ? continued : { stream, error: await gapError(previous, continued) };
   }
 
   private async copyInto(folder: string, stream: string, previous: BackupFolder | undefined): Promise<StreamBackup> {
     const directory = join(this.options.directory, folder);
     try {
-      const run = await this.options.withClientOf(stream, async (client) => {
+      const result = await this.options.withClientOf(stream, async (client) => {
         if (this.clusterId === undefined) this.requireCluster(await clusterOf(client));
         return await backUpAfter(previous, { client, stream, directory });
       });
       this.stale.delete(stream);
-      return { stream, ...run };
+      return { stream, ...result };
     } catch (error) {
       if (error instanceof OtherCluster) throw error;
       this.stale.add(stream);
       return { stream, error: toFlotillaError(error) };
     } finally {
-      // A failed run may still have left a valid, shorter backup.
+      // A failed copy may still have left a valid, shorter backup.
       const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
       if (manifest !== undefined) this.hold(folder, manifest.clusterId);
     }
   }
 
   private hold(folder: string, clusterId: string): void {
-    const { first, part } = partOfFolder(folder);
+    const { first, run } = runOfFolder(folder);
     this.held.set(folder, clusterId);
-    this.parts.set(first, Math.max(part, this.parts.get(first) ?? 1));
+    this.runs.set(first, Math.max(run, this.runs.get(first) ?? 1));
   }
 
   private newest(listed: ListedStream): ListedStream {
-    const { first } = partOfFolder(listed.folder);
-    const part = this.parts.get(first) ?? 1;
-    return { ...listed, folder: part === 1 ? first : `${first}.${part}` };
+    const { first } = runOfFolder(listed.folder);
+    const run = this.runs.get(first) ?? 1;
+    return { ...listed, folder: run === 1 ? first : `${first}.${run}` };
   }
 
   /**
@@ -220,7 +220,7 @@ class ClusterBackup {
 async function gapError(previous: BackupFolder, { backup, addedGaps = [] }: BackupRun): Promise<FlotillaError> {
   const [first, last] = [addedGaps[0], addedGaps.at(-1)];
   const lost = first && last ? `events ${first.firstCounter} to ${last.lastCounter}` : 'records';
-  const { erasureIndex } = checkpointNotesOf(await (await BackupFolder.open(backup.directory)).readCheckpoint());
+  const { erasureIndex } = checkpointNotesOf(await (await BackupFolder.open(backup.directory)).checkpoint());
   const erasures =
     erasureIndex > tailOf(previous.requireManifest()).index
       ? '. The gap includes an erasure: repeat it with "flotilla erase --backup"'

@@ -4,17 +4,16 @@ import {
   type BackupManifest,
   BackupWriter,
   backupPathOf,
-  gapsOf,
   lockBackupFolder,
   tailOf,
 } from '../../backup/directory/index.js';
-import { type BackupGap, gapOf } from '../../backup/index.js';
+import { type BackedUpRun, type BackupGap, gapOf } from '../../backup/index.js';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import type { FlotillaClient, LogStart } from '../../client/index.js';
-import { Ancestry, without } from '../../machine/stream/index.js';
+import { type Ancestry, without } from '../../machine/stream/index.js';
 import type { LogTail } from '../../wire/index.js';
 import { extentOf } from '../counter-extent.js';
-import { purgeBackup } from './backup-erasure.js';
+import { purgeBackup } from './directory-purge.js';
 
 /** Summarizes a backup's contents. */
 export interface BackupSummary
@@ -85,7 +84,7 @@ export async function backUpAfter(previous: BackupFolder | undefined, options: B
       );
     const added = await copyLog(folder, previous, options);
     const purgedEvents = await purgeBackup(folder);
-    const backup = summaryOf(path, folder.requireManifest());
+    const backup = summaryOf(folder);
     // The public type of `client` promises only `readLog`.
     if (backup.confirmed) await (options.client as Partial<FlotillaClient>).recordBackup?.(backup);
     const before = manifest ?? previous?.manifest;
@@ -153,8 +152,8 @@ export async function verifyBackup(
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
     damages.push(error.message);
   };
-  await folder.readCheckpoint().catch(note);
-  const backup = summaryOf(path, manifest);
+  await folder.checkpoint().catch(note);
+  const backup = summaryOf(folder);
   let before: LogTail = manifest.begin;
   let bytes = 0;
   for (const file of manifest.files) {
@@ -166,26 +165,32 @@ export async function verifyBackup(
   return { backup, damages };
 }
 
-export function summaryOf(directory: string, manifest: BackupManifest): BackupSummary {
-  const { stream, clusterId, incarnation, takenAt, confirmed, begin, files } = manifest;
-  const tail = tailOf(manifest);
-  const ancestry = new Ancestry(manifest.forks ?? []);
-  const gaps = gapsOf(manifest);
+export function summaryOf(folder: BackupFolder): BackupSummary {
+  const { stream, clusterId, incarnation, takenAt, confirmed, files, missed = [] } = folder.requireManifest();
   return {
-    directory,
+    directory: folder.path,
     stream,
     clusterId,
     incarnation,
     takenAt,
     confirmed,
-    firstIndex: begin.index + 1,
-    lastIndex: tail.index,
-    lastTerm: tail.term,
-    ...extentOf(ancestry, ancestry.firstFrom(begin.nextCounter), ancestry.lastThrough(tail.nextCounter - 1)),
+    ...extentOfRun(folder.ancestry, folder),
     files: files.length,
     bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
-    ...(gaps.length > 0 && { gaps }),
+    ...(missed.length > 0 && { gaps: missed.map(gapOf) }),
   };
+}
+
+export function extentOfRun(
+  ancestry: Ancestry,
+  { begin, tail }: BackedUpRun,
+): Pick<BackupSummary, 'firstIndex' | 'lastIndex' | 'lastTerm'> & ReturnType<typeof extentOf> {
+  const counters = extentOf(
+    ancestry,
+    ancestry.firstFrom(begin.nextCounter),
+    ancestry.lastThrough(tail.nextCounter - 1),
+  );
+  return { firstIndex: begin.index + 1, lastIndex: tail.index, lastTerm: tail.term, ...counters };
 }
 
 /** Adds advice for the operator to a rejection from the server. `manifest` is undefined during the first backup. */

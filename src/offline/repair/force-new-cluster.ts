@@ -8,7 +8,7 @@ import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.js';
 import type { Membership } from '../../wire/index.js';
 import { withLockedNode } from '../locked-node.js';
 import { isMember, latestOf, type StoppedFolder } from '../new-cluster-membership.js';
-import { type Inventory, type LostStream, lineageOf, takeInventory } from './rebuild/inventory.js';
+import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.js';
 import {
   completePlan,
   digestOfErasures,
@@ -148,9 +148,11 @@ function checkInventory(
   { erasures }: SurvivorOptions,
 ): Pick<Survivor, 'unusedErasures' | 'warnings'> {
   const { streams } = inventory;
-  const unusedErasures = countUnusedErasures(streams.map(lineageOf), erasures);
+  const lineages = streams.map(({ entry, ancestry }) => ancestry.lineageOf(entry.incarnation));
+  const unusedErasures = countUnusedErasures(lineages, erasures);
   const warnings = streams.flatMap((stream) => {
-    const last = Math.min(lastUnsearched(lineageOf(stream), erasures), stream.lastCounter);
+    const lineage = stream.ancestry.lineageOf(stream.entry.incarnation);
+    const last = Math.min(lastUnsearched(lineage, erasures), stream.lastCounter);
     if (last < stream.firstCounter) return [];
     return (
       `stream ${stream.entry.name} has events ${stream.firstCounter} to ${last} again, which an erasure did not ` +

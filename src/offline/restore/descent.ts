@@ -1,4 +1,4 @@
-import { purgeCheckpoint } from '../../backup/index.js';
+import { purgeCheckpoint, type Removal } from '../../backup/index.js';
 import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
 import {
   type AncestorLog,
@@ -32,8 +32,8 @@ export interface ParentLog {
 
 export interface DescentOptions {
   readonly erasures?: readonly ExportedErasure[] | undefined;
-  /** The `recurring` records that lose their events, in addition to those of the log's own erasures. */
-  readonly schedules?: CounterSet | undefined;
+  /** The erasures that the backup holds outside this log. */
+  readonly later?: readonly Removal[] | undefined;
   /** Whether the restore may end before the backup does. */
   readonly isPartial: boolean;
 }
@@ -75,21 +75,22 @@ export class Descent implements Lineage {
   }
 
   /** Reads the whole backup if later records can affect earlier ones. */
-  static async of(
-    parent: ParentLog,
-    { erasures = [], schedules = CounterSet.EMPTY, isPartial }: DescentOptions,
-  ): Promise<Descent> {
+  static async of(parent: ParentLog, { erasures = [], later = [], isPartial }: DescentOptions): Promise<Descent> {
     const { incarnation, checkpoint, pending } = parent;
     const start = checkpoint.before.index === 0 ? StreamMachine.initial() : StreamMachine.decode(checkpoint.state);
     let { ancestry } = start;
     const own: OwnErasure[] = [];
-    for await (const records of isPartial || erasures.length > 0 ? parent.records() : [])
+    for await (const records of isPartial || erasures.length + later.length > 0 ? parent.records() : [])
       for (const record of records) {
         ancestry = ancestry.after(record);
         if (record.kind === 'erasure') own.push({ index: record.index, ...decodeErasure(record.payload) });
       }
     const { ancestors } = ancestry;
-    const listed = listedCounters({ incarnation, ancestors }, erasures);
+    const listed = CounterSet.union([
+      listedCounters({ incarnation, ancestors }, erasures),
+      ...later.map((each) => each.counters),
+    ]);
+    const schedules = CounterSet.union(later.map((each) => each.recurring));
     const counters = CounterSet.union([listed, pending?.counters ?? CounterSet.EMPTY]);
     const recurring = CounterSet.union([schedules, pending?.recurring ?? CounterSet.EMPTY]);
     const leftOut =

@@ -1,12 +1,6 @@
 /** Selects what to restore from a continuous backup. */
 import { isDeepStrictEqual } from 'node:util';
-import {
-  type BackedUpRun,
-  type BackedUpStream,
-  chooseHistory,
-  type History,
-  recordSuccessor,
-} from '../../backup/index.js';
+import { type BucketRun, type BucketStream, chooseHistory, type History, recordSuccessor } from '../../backup/index.js';
 import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import { recurringRecordsOf, without } from '../../machine/stream/index.js';
@@ -16,23 +10,22 @@ import { storeAt, summaryOfRun } from './restore-histories.js';
 import { timeOf } from './restore-point.js';
 import { NO_OP, rewritten } from './restore-rewrite.js';
 import {
-  checkGap,
   isNamed,
-  partAt,
   type RestoreSelection,
   type RestoreSource,
   type RestoreWarnings,
   type SourceLog,
+  selectRun,
   unknownStream,
 } from './restore-source.js';
 
-type Erasures = BackedUpStream['erasures'];
+type Erasures = BucketStream['erasures'];
 
 const EARLIER_STREAM = 'select the earlier state with --through or --history';
 
 interface Selected {
   readonly listed?: CopiedStream;
-  readonly backup: BackedUpStream;
+  readonly backup: BucketStream;
 }
 
 export async function openBucket(
@@ -66,9 +59,7 @@ export async function openBucket(
   for (const warning of coverageWarnings(chosen, coveredMs, throughMs)) warnings.add(warning);
   const skipped = skippedErasure(selected, selection.skipErasure);
   const logs = selected.map(({ listed, backup }): SourceLog => {
-    const run = partAt(backup.runs, point);
-    const next = backup.runs[backup.runs.indexOf(run) + 1]?.begin;
-    checkGap({ stream: backup.name, tail: run.tail, next }, point, warnings);
+    const run = selectRun(backup.name, backup.runs, point, warnings);
     for (const warning of warningsOf(backup, run, skipped)) warnings.add(`stream ${backup.name} ${warning}`);
     const { wantedReplicas, initialSettings } = listed ?? {};
     const summary = summaryOfRun(store.url, chosen, backup, run);
@@ -169,8 +160,8 @@ function withoutSkipped(erasure: Erasures[number], skipped: Erasures): Erasures[
 }
 
 function contentsOf(
-  { incarnation, erasures, lastSearched }: BackedUpStream,
-  run: BackedUpRun,
+  { erasures, lastSearched }: BucketStream,
+  run: BucketRun,
   skipped: Erasures,
 ): Omit<SourceLog, 'summary'> {
   const applied = erasures.flatMap((erasure) => (skipped.includes(erasure) ? [] : withoutSkipped(erasure, skipped)));
@@ -189,10 +180,9 @@ function contentsOf(
             counters: CounterSet.union(own.map(({ counters }) => counters)),
             recurring: recurringRecordsOf(own),
           },
-    foreignErasures: applied.flatMap((each) =>
-      isOwn(each) ? [] : { incarnation, ranges: [...each.counters.ranges()] },
+    laterErasures: applied.flatMap((each) =>
+      isOwn(each) ? [] : { counters: each.counters, recurring: recurringRecordsOf([each]) },
     ),
-    erasedSchedules: recurringRecordsOf(applied.filter((each) => !isOwn(each))),
     lastSearched,
     unerased,
     checkpoint: () => run.checkpoint(),
@@ -201,17 +191,12 @@ function contentsOf(
 }
 
 function* warningsOf(
-  { erasures, runs, isStale, deletedMs }: BackedUpStream,
-  run: BackedUpRun,
+  { erasures, runs, isStale, deletedMs }: BucketStream,
+  run: BucketRun,
   skipped: Erasures,
 ): Generator<string> {
   if (isStale && deletedMs !== undefined && run === runs.at(-1))
     yield 'was deleted before its backup had caught up, so its last events may be missing';
-  if (run.lacksErasures)
-    yield 'may have erased events again, because an erasure never reached its backup. ' +
-      'Repeat the erasures made since the restore point';
-  else if (run !== runs.at(-1))
-    yield 'is restored from before a gap in its backup. Repeat any erasures made since then';
   const mistaken = erasures.find((erasure) => skipped.includes(erasure));
   if (mistaken === undefined) return;
   if (mistaken.isRepeated)

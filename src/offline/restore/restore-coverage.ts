@@ -1,11 +1,11 @@
 /** Describes what a history of a continuous backup may lack at the restore point. */
-import type { BackedUpStream, History } from '../../backup/index.js';
+import type { BucketStream, History } from '../../backup/index.js';
 import { LIMITS } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { timeOfFork } from '../ancestry-record.js';
 
 /** The time up to which the bucket has all records of these streams. */
-export function coveredMsOf({ summary }: History, streams: readonly BackedUpStream[]): number {
+export function coveredMsOf({ summary }: History, streams: readonly BucketStream[]): number {
   return streams.reduce(
     (earliest, { completeMs = earliest }) => Math.min(earliest, completeMs),
     summary.uploadedMs ?? summary.createdMs,

@@ -6,26 +6,24 @@ import {
   clustersByFolder,
   type ListedStream,
   nameOfListed,
-  partOfFolder,
+  runOfFolder,
   readBackupList,
   summaryOfList,
-  tailOf,
 } from '../../backup/directory/index.js';
-import { CounterSet, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import type { ExportedErasure } from '../../machine/stream/index.js';
+import { lastSearchedBy, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { summaryOf } from '../backup/backup.js';
-import { listedErasures, pendingErasures } from '../backup/backup-erasure.js';
-import { lastShared, restoredMs, successorsOf } from '../backup/backup-lineage.js';
+import { erasedIn } from '../backup/directory-purge.js';
+import { restoredMs, successorFolders } from '../backup/directory-relatives.js';
 import { type RestorePoint, timeOf } from './restore-point.js';
 import {
-  checkGap,
   isNamed,
-  partAt,
   type RestoreSelection,
   type RestoreSource,
   type RestoreWarnings,
   type SourceLog,
+  selectRun,
   unknownStream,
 } from './restore-source.js';
 
@@ -77,12 +75,12 @@ interface DeletedStream extends ListedStream {
 
 /** Returns the stream backups that the latest run did not update, oldest first. */
 async function unlisted(directory: string, list: BackupList): Promise<DeletedStream[]> {
-  const current = new Set(list.streams.map(({ folder }) => partOfFolder(folder).first));
+  const current = new Set(list.streams.map(({ folder }) => runOfFolder(folder).first));
   const clusters = await clustersByFolder(directory);
   const found: DeletedStream[] = [];
   for (const [folder, clusterId] of clusters) {
-    const { first, part } = partOfFolder(folder);
-    if (current.has(first) || clusters.has(`${first}.${part + 1}`) || clusterId !== (list.clusterId ?? clusterId))
+    const { first, run } = runOfFolder(folder);
+    if (current.has(first) || clusters.has(`${first}.${run + 1}`) || clusterId !== (list.clusterId ?? clusterId))
       continue;
     const { takenAt } = (await BackupFolder.open(resolve(directory, folder))).requireManifest();
     const noted = list.deleted?.find((each) => each.folder === folder);
@@ -104,13 +102,13 @@ async function streamsAt(
   throughMs: number,
 ): Promise<ListedStream[]> {
   const hadBegun = async ({ folder }: ListedStream): Promise<boolean> =>
-    ((await unlessDataLoss(firstTimeOf(resolve(directory, partOfFolder(folder).first)))) ?? 0) <= throughMs;
+    ((await unlessDataLoss(firstTimeOf(resolve(directory, runOfFolder(folder).first)))) ?? 0) <= throughMs;
   // A restored stream has records from before it existed. Prefer it only if it came from a longer backup.
   const isRestoredLater = async (namesake: ListedStream, candidate: ListedStream): Promise<boolean> => {
     const restored = await unlessDataLoss(BackupFolder.open(resolve(directory, namesake.folder)));
     if (restored?.manifest === undefined || restoredMs(restored) <= throughMs) return false;
     const original = await BackupFolder.open(resolve(directory, candidate.folder));
-    return lastShared(restored, original) < tailOf(original.requireManifest()).nextCounter;
+    return lastShared(restored, original) < original.tail.nextCounter;
   };
   let streams = [...list.streams];
   for (const candidate of deleted.toReversed()) {
@@ -149,18 +147,14 @@ async function withLaterErasures(log: SourceLog, warnings: RestoreWarnings): Pro
   const folder = await BackupFolder.open(directory);
   const onUnreadable = (error: unknown) =>
     warnings.tolerate(error, `erased events of stream ${stream} may be restored`);
-  const foreignErasures: ExportedErasure[] = [];
-  const schedules: CounterSet[] = [];
-  let lastSearched = Number.POSITIVE_INFINITY;
-  for (const successor of await successorsOf(folder)) {
-    const { list, recurring } = await listedErasures(successor, folder, onUnreadable);
-    foreignErasures.push(...list);
-    schedules.push(recurring);
-    const { erasureIndex = 0, forks } = successor.requireManifest();
-    if (erasureIndex > (forks?.at(-1)?.index ?? 0))
-      lastSearched = Math.min(lastSearched, lastShared(folder, successor));
-  }
-  return { ...log, foreignErasures, erasedSchedules: CounterSet.union(schedules), lastSearched };
+  const successors = await successorFolders(folder);
+  const removals: Removal[] = [];
+  for (const successor of successors)
+    for (const run of (await successor.stream()).runs) {
+      const erased = await erasedIn(run, onUnreadable, 0);
+      if (erased !== undefined) removals.push(sharedRemoval(folder, run, erased));
+    }
+  return { ...log, laterErasures: removals, lastSearched: lastSearchedBy(folder, successors) };
 }
 
 async function listedLog(
@@ -186,23 +180,15 @@ async function logOf(
   point: RestorePoint | undefined,
   warnings: RestoreWarnings,
 ): Promise<SourceLog> {
-  const folders = point === undefined ? [newest] : [...(await newest.earlierParts()), newest];
-  const { folder } = partAt(
-    folders.map((each) => ({ folder: each, begin: each.requireManifest().begin })),
-    point,
-  );
-  const { stream } = folder.requireManifest();
-  const next = folders[folders.indexOf(folder) + 1]?.requireManifest().begin;
-  checkGap({ stream, tail: tailOf(folder.requireManifest()), next }, point, warnings);
-  if (folder !== newest)
-    warnings.add(`stream ${stream} is restored from before a gap in its backup. Repeat any erasures made since then`);
+  const { stream } = newest.requireManifest();
+  const folder = point === undefined ? newest : selectRun(stream, (await newest.stream()).runs, point, warnings);
   return {
-    summary: summaryOf(folder.path, folder.requireManifest()),
+    summary: summaryOf(folder),
     version: await folder.requiredVersion(),
-    pending: await pendingErasures(folder, (error) =>
+    pending: await erasedIn(folder, (error) =>
       warnings.tolerate(error, `erased events of stream ${stream} may be restored`),
     ),
-    checkpoint: () => folder.readCheckpoint(),
+    checkpoint: () => folder.checkpoint(),
     records: () => folder.records(),
   };
 }

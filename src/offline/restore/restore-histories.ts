@@ -2,8 +2,8 @@
 
 import {
   ancestorsOf,
-  type BackedUpRun,
-  type BackedUpStream,
+  type BucketRun,
+  type BucketStream,
   chooseHistory,
   type History,
   listHistories,
@@ -11,9 +11,8 @@ import {
 import { CounterSet, invalidArgument, LIMITS } from '../../base/index.js';
 import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
-import type { BackupSummary } from '../backup/backup.js';
-import { extentOf } from '../counter-extent.js';
-import { partAt } from './restore-source.js';
+import { type BackupSummary, extentOfRun } from '../backup/backup.js';
+import { runAt } from './restore-source.js';
 
 export interface BackupLocation {
   /** The `--backup-url` of the nodes. */
@@ -39,7 +38,7 @@ export interface BackupHistory {
   readonly damages: readonly string[];
 }
 
-/** Describes the part after the stream's last gap. `confirmed` is false if the last upload did not reach its end. */
+/** Describes the run after the stream's last gap. `confirmed` is false if the last upload did not reach its end. */
 export interface HistoryStream extends BackupSummary {
   readonly deletedAt: string | null;
   /** The erasures whose events are still in the bucket. A restore can skip one of them. */
@@ -93,9 +92,9 @@ export function storeAt({ url, backupKey }: BackupLocation): ObjectStore {
   });
 }
 
-export function summaryOfRun(url: string, history: History, stream: BackedUpStream, run: BackedUpRun): BackupSummary {
+export function summaryOfRun(url: string, history: History, stream: BucketStream, run: BucketRun): BackupSummary {
   const { name, incarnation, ancestry, gaps, uploadedMs, completeMs = 0 } = stream;
-  const { begin, tail, files, bytes } = run;
+  const { files, bytes } = run;
   return {
     directory: url,
     stream: name,
@@ -103,10 +102,7 @@ export function summaryOfRun(url: string, history: History, stream: BackedUpStre
     incarnation,
     takenAt: new Date(Math.max(uploadedMs, completeMs)).toISOString(),
     confirmed: !stream.isStale,
-    firstIndex: begin.index + 1,
-    lastIndex: tail.index,
-    lastTerm: tail.term,
-    ...extentOf(ancestry, ancestry.firstFrom(begin.nextCounter), ancestry.lastThrough(tail.nextCounter - 1)),
+    ...extentOfRun(ancestry, run),
     files,
     bytes,
     ...(gaps.length > 0 && { gaps }),
@@ -124,7 +120,7 @@ async function describe(url: string, history: History): Promise<BackupHistory> {
     replaces,
     replacedBy,
     streams: history.streams.map((stream) => ({
-      ...summaryOfRun(url, history, stream, partAt(stream.runs, undefined)),
+      ...summaryOfRun(url, history, stream, runAt(stream.runs, undefined)),
       deletedAt: timeOrNull(stream.deletedMs),
       unpurgedErasures: erasuresOf(stream),
     })),
@@ -133,7 +129,7 @@ async function describe(url: string, history: History): Promise<BackupHistory> {
   };
 }
 
-function erasuresOf({ erasures }: BackedUpStream): HistoryStream['unpurgedErasures'] {
+function erasuresOf({ erasures }: BucketStream): HistoryStream['unpurgedErasures'] {
   const merged = new Map<string, { id: string; uploadedMs: number; parts: CounterSet[] }>();
   for (const { id, history, counters, uploadedMs } of erasures) {
     const erasure = merged.get(`${history}:${id}`) ?? { id, uploadedMs, parts: [] };

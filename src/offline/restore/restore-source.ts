@@ -1,4 +1,5 @@
 import type { ClusterBackupSummary } from '../../backup/directory/index.js';
+import type { BackedUpRun, Removal } from '../../backup/index.js';
 import { type CounterSet, FIRST_VERSION, FlotillaError, invalidArgument, present } from '../../base/index.js';
 import { type Erased, type ExportedErasure, type InitialSettings, StreamMachine } from '../../machine/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
@@ -47,10 +48,8 @@ export interface SourceLog {
   /** Erasures that are not yet applied to the records. */
   readonly pending?: Erased | undefined;
   /** Erasures whose records are not in this log. */
-  readonly foreignErasures?: readonly ExportedErasure[];
-  /** The `recurring` records whose events those erasures remove. */
-  readonly erasedSchedules?: CounterSet;
-  /** Some of `foreignErasures` ran in a stream that lacked the events after this counter. */
+  readonly laterErasures?: readonly Removal[];
+  /** Some of `laterErasures` ran in a stream that lacked the events after this counter. */
   readonly lastSearched?: number;
   /** The events of a skipped erasure. */
   readonly unerased?: CounterSet;
@@ -134,18 +133,35 @@ export function isNamed(stream: string, name: string): boolean {
   return stream.toLowerCase() === name.toLowerCase();
 }
 
-/** Gaps divide a stream's backup into parts, oldest first. A log cannot span them, so only one part is restored. */
-export function partAt<Part extends { readonly begin: LogTail }>(
-  parts: readonly Part[],
-  point: RestorePoint | undefined,
-): Part {
-  const hasBegun = ({ begin }: Part): boolean =>
+/** A log cannot span a gap in its backup, so only one run is restored. */
+export function runAt<Run extends BackedUpRun>(runs: readonly Run[], point: RestorePoint | undefined): Run {
+  const hasBegun = ({ begin }: Run): boolean =>
     point === undefined || (point.kind === 'time' ? begin.timeMs <= point.utcMs : begin.nextCounter <= point.counter);
-  return present(parts.findLast(hasBegun) ?? parts[0], 'a backup has no parts');
+  return present(runs.findLast(hasBegun) ?? runs[0], 'a backup has no runs');
 }
 
-/** Reports a restore point in the gap between a part's `tail` and the `next` part's start. */
-export function checkGap(
+/** Like {@link runAt}, and reports the effects of a gap after that run. */
+export function selectRun<Run extends BackedUpRun>(
+  stream: string,
+  runs: readonly Run[],
+  point: RestorePoint | undefined,
+  warnings: RestoreWarnings,
+): Run {
+  const run = runAt(runs, point);
+  const next = runs[runs.indexOf(run) + 1]?.begin;
+  checkGap({ stream, tail: run.tail, next }, point, warnings);
+  if (run.lacksErasures)
+    warnings.add(
+      `stream ${stream} may have erased events again, because an erasure never reached its backup. ` +
+        'Repeat the erasures made since the restore point',
+    );
+  else if (next !== undefined)
+    warnings.add(`stream ${stream} is restored from before a gap in its backup. Repeat any erasures made since then`);
+  return run;
+}
+
+/** Reports a restore point in the gap between a run's `tail` and the `next` run's start. */
+function checkGap(
   { stream, tail, next }: { readonly stream: string; readonly tail: LogTail; readonly next: LogTail | undefined },
   point: RestorePoint | undefined,
   warnings: RestoreWarnings,

@@ -59,11 +59,7 @@ export class StreamRestore {
     const reader = new SourceReader(log, run.warnings);
     const descent = await Descent.of(
       { incarnation: log.summary.incarnation, checkpoint, pending: log.pending, records: () => reader.scan() },
-      {
-        erasures: [...erasures, ...(log.foreignErasures ?? [])],
-        schedules: log.erasedSchedules,
-        isPartial: point !== undefined,
-      },
+      { erasures, later: log.laterErasures, isPartial: point !== undefined },
     );
     return new StreamRestore(reader, descent, run);
   }

@@ -106,7 +106,7 @@ test(
     for (let at = 0; at < 50; at++) await client.produce({ namespace: '/a', data: String(at) });
     const expected = await eventsIn(client);
     const folder = await BackupFolder.open(await backedUp(cluster, 'default'));
-    const checkpoint = encodeCheckpoint(await folder.readCheckpoint());
+    const checkpoint = encodeCheckpoint(await folder.checkpoint());
     const interruptedBy = (interrupt: () => Promise<void>): LogCopy => ({
       checkpoint,
       records: async function* () {

@@ -41,7 +41,7 @@ for (const isExpired of [false, true])
     const folder = fixture.path('backup');
     await backUp({ client, stream: 'default', directory: folder });
     await untilBackedUp(client);
-    const checkpoint = await (await BackupFolder.open(folder)).readCheckpoint();
+    const checkpoint = await (await BackupFolder.open(folder)).checkpoint();
     assert.equal(Buffer.from(checkpoint.state).includes(marker), isExpired);
 
     const filter = { globs: ['/ann'] };

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { type GroupId, present } from '../../../base/index.js';
 import { CLUSTER_GROUP } from '../../../cluster/index.js';
 import { type CatalogueEntry, streamOf } from '../../../machine/cluster/index.js';
-import { Ancestry, decodeLogBegin, type Lineage, StreamMachine } from '../../../machine/stream/index.js';
+import { Ancestry, decodeLogBegin, StreamMachine } from '../../../machine/stream/index.js';
 import { type Boots, describeOutdated, groupIdsAmong } from '../../../storage/directory/index.js';
 import { unlessDataLoss } from '../../../storage/disk/index.js';
 import { nodeDisk } from '../../../storage/level/index.js';
@@ -46,10 +46,6 @@ export interface InventoryStream {
   readonly ancestry: Ancestry;
   readonly membership: Membership | undefined;
   readonly loss: StreamLoss;
-}
-
-export function lineageOf({ entry, ancestry }: InventoryStream): Lineage {
-  return { incarnation: entry.incarnation, ancestors: ancestry.ancestors };
 }
 
 export interface LostStream {

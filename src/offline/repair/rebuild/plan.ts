@@ -23,7 +23,7 @@ import type { StoppedNodeAddress } from '../../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.js';
 import { forkLogs } from './fork-logs.js';
 import { indexLogs, type OnIndexed } from './index-logs.js';
-import { type Inventory, lineageOf } from './inventory.js';
+import type { Inventory } from './inventory.js';
 import { installStaged, stage } from './staging.js';
 
 /*
@@ -59,7 +59,9 @@ export async function rebuild(
   }: { erasures?: readonly ExportedErasure[] | undefined; onIndexed?: OnIndexed | undefined },
 ): Promise<string | undefined> {
   const replacedDirectory = await stage(node, inventory, cluster);
-  const parents = new Map(inventory.streams.map((stream) => [stream.entry.group, lineageOf(stream)]));
+  const parents = new Map(
+    inventory.streams.map(({ entry, ancestry }) => [entry.group, ancestry.lineageOf(entry.incarnation)]),
+  );
   const groups = [...cluster.incarnations].map(([group, incarnation]) => {
     const parent = parents.get(group);
     if (parent === undefined || parent.incarnation === incarnation) return { group, incarnation };

@@ -1,0 +1,61 @@
+import { type BackedUpStream, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
+import { CounterSet } from '../../base/index.js';
+import { type RecurringEvent, recurringEventIn, StreamMachine } from '../../machine/stream/index.js';
+import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.js';
+import { batchesOf, type ErasureSelector, eventsOf, type LogRecord } from '../../wire/index.js';
+
+/** Finds the events, copies and recurring schedules that a selector covers in the incarnations of a stream. */
+export class ErasureSearch {
+  /** An event that several incarnations share counts once. */
+  readonly counts = { events: 0, copies: 0 };
+  private readonly selector: ErasureSelector;
+  private readonly found = new Map<BackedUpStream, Removal>();
+
+  constructor(selector: ErasureSelector) {
+    this.selector = selector;
+  }
+
+  /** Pass the newest incarnation first. The selector's ids refer to it. */
+  async through(stream: BackedUpStream): Promise<Removal> {
+    const { selector, found } = this;
+    const [newest = stream] = found.keys();
+    const matcher = new ErasureMatcher(selector, selector.ids ? lastShared(stream, newest) : Number.POSITIVE_INFINITY);
+    const counted = CounterSet.union([...found].map(([other, each]) => sharedRemoval(stream, other, each).counters));
+    // Added tags follow their events in the log.
+    for (const run of stream.runs.filter((each) => each.mayHaveAddedTags && matcher.addedTags.areNeeded))
+      for await (const records of run.records()) for (const record of records) matcher.addedTags.add(record);
+
+    const sets: CounterSet[] = [];
+    const schedules = new Set<number>();
+    const selects = selectsOccurrences(selector);
+    const testSchedule = (event: RecurringEvent | undefined, index: number): void => {
+      if (event !== undefined && selects(parseRecurringEvent(event))) schedules.add(index);
+    };
+    for (const run of stream.runs) {
+      const { before, state } = await run.checkpoint();
+      const initial = before.index === 0 ? undefined : StreamMachine.decode(state).recurring?.schedules;
+      for (const { event, eventIndex } of initial ?? []) testSchedule(event, eventIndex);
+      for await (const records of run.records()) {
+        for (const { kind, payload, index } of records)
+          if (kind === 'recurring') testSchedule(recurringEventIn(payload), index);
+        sets.push(this.eventsIn(records, matcher, counted));
+      }
+    }
+    const removal = { counters: CounterSet.union(sets), recurring: CounterSet.of(schedules) };
+    this.counts.copies += schedules.size;
+    found.set(stream, removal);
+    return removal;
+  }
+
+  private eventsIn(records: readonly LogRecord[], matcher: ErasureMatcher, counted: CounterSet): CounterSet {
+    const counters: number[] = [];
+    for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : [])))
+      for (const event of eventsOf(batch)) {
+        const isCopy = matcher.isCopyOfSelected(event);
+        if (!isCopy && !matcher.selects(event)) continue;
+        if (!counted.has(event.id.counter)) this.counts[isCopy ? 'copies' : 'events']++;
+        counters.push(event.id.counter);
+      }
+    return CounterSet.of(counters);
+  }
+}
