@@ -23,7 +23,7 @@ export function counterAfterGap({ nextCounter, timeMs }: LogTail, nowMs: number)
 }
 
 /** When a gap was created, provided that the clock was right. */
-export function timeOfFork({ nextCounter }: { readonly nextCounter: number }): number {
+export function timeOfGap({ nextCounter }: { readonly nextCounter: number }): number {
   return nextCounter / COUNTERS_PER_MS;
 }
 

@@ -73,11 +73,11 @@ export class InheritedErasures {
   }
 
   /** Returns one erasure, in records of limited size, with the events that no observed erasure lists. */
-  recordsAfter(end: LogTail, { forks }: Ancestry, inherited?: InheritedSchedules): LogRecord[] {
+  recordsAfter(end: LogTail, { counterGaps }: Ancestry, inherited?: InheritedSchedules): LogRecord[] {
     const { foundCopies } = this;
     const excluded = CounterSet.union([
       ...this.recorded,
-      ...forks.map(({ gapStart, nextCounter }) => CounterSet.range(gapStart, nextCounter - 1)),
+      ...counterGaps.map(({ gapStart, nextCounter }) => CounterSet.range(gapStart, nextCounter - 1)),
       CounterSet.range(end.nextCounter, LIMITS.counterMax),
     ]);
     const ranges = [...without([...CounterSet.union([this.erased, foundCopies]).ranges()], [...excluded.ranges()])];

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { consecutive, LIMITS, seededRandom, VERSION_5 } from '../../src/base/index.js';
 import { Ancestry } from '../../src/machine/stream/index.js';
 import { InheritedErasures } from '../../src/offline/inherited-erasures.js';
-import { DescendantLog } from '../../src/offline/restore/descent.js';
+import { DescendantLog } from '../../src/offline/restore/inheritance.js';
 import type { LogRecord, LogTail } from '../../src/wire/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { scaled } from '../support/scale.js';

@@ -58,7 +58,7 @@ export interface StreamState {
   readonly version: number;
   /** Where a purge finds the tags that were added to events. */
   readonly links?: readonly LinkExtent[];
-  readonly forks: Ancestry['forks'];
+  readonly forks: Ancestry['counterGaps'];
   readonly uploadedMs: number;
   readonly deletedMs?: number;
   /** Whether it was deleted before its last events were uploaded. */

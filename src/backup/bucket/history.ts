@@ -224,7 +224,9 @@ export class History {
       const { name, incarnation, deletedMs = Number.POSITIVE_INFINITY } = stream;
       if (deletedMs <= (catalogues[at]?.takenMs ?? 0)) continue;
       const isOlder =
-        certain.has(incarnation) || stream.uploadedMs <= throughMs || (at === 0 && stream.ancestry.forks.length > 0);
+        certain.has(incarnation) ||
+        stream.uploadedMs <= throughMs ||
+        (at === 0 && stream.ancestry.counterGaps.length > 0);
       if (isOlder || ((await unlessDataLoss(hasOwnEventBy(stream, throughMs))) ?? true))
         found.push(known.get(incarnation) ?? { name, incarnation, actorIds: [] });
     }

@@ -71,7 +71,7 @@ export interface BackupManifest {
   readonly missed?: readonly CounterRange[];
   /** The directories beside this one that hold the stream before a gap, oldest first. */
   readonly earlier?: readonly string[];
-  readonly forks?: Ancestry['forks'];
+  readonly forks?: Ancestry['counterGaps'];
 }
 
 /**

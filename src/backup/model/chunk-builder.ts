@@ -29,7 +29,7 @@ export interface ChunkNotes extends Span {
   /** The furthest start of the log that retention has set. */
   readonly begin?: LogBegin;
   /** The stream's whole ancestry, if the chunk extends it. */
-  readonly forks?: Ancestry['forks'];
+  readonly forks?: Ancestry['counterGaps'];
   /** The records that add tags to events, which may be in earlier chunks. */
   readonly links?: LinkExtent;
 }
@@ -52,7 +52,7 @@ export class ChunkBuilder {
   private used = 0;
   private noted = noNotes();
 
-  constructor(before: LogTail, forks: Ancestry['forks'], maxBytes: number) {
+  constructor(before: LogTail, forks: Ancestry['counterGaps'], maxBytes: number) {
     this.before = before;
     this.ancestry = new Ancestry(forks);
     this.maxBytes = maxBytes;
@@ -108,7 +108,7 @@ export class ChunkBuilder {
       if (begin.firstCounter > (noted.begin?.firstCounter ?? 0)) noted.begin = begin;
     } else if (kind === 'ancestry') {
       this.ancestry = this.ancestry.after(record);
-      noted.forks = this.ancestry.forks;
+      noted.forks = this.ancestry.counterGaps;
     } else if (kind === 'tag-links') {
       noted.links = linkExtentOf(record, noted.links);
     } else if (purgedBy > 0) {
@@ -124,7 +124,7 @@ interface Noted {
   blanks: CounterRange[];
   purgedBy: number;
   begin?: LogBegin;
-  forks?: Ancestry['forks'];
+  forks?: Ancestry['counterGaps'];
   links?: LinkExtent;
 }
 
@@ -135,14 +135,14 @@ function noNotes(): Noted {
 export interface CheckpointNotes {
   readonly version: number;
   readonly erasureIndex: number;
-  readonly forks: Ancestry['forks'];
+  readonly forks: Ancestry['counterGaps'];
 }
 
 export function checkpointNotesOf({ state }: Checkpoint): CheckpointNotes {
   if (isLegacyState(state)) return { version: VERSION_4, erasureIndex: 0, forks: [] };
   const machine = StreamMachine.decode(state);
   const { erasureIndex, ancestry } = machine;
-  return { version: versionRequiredByState(machine), erasureIndex, forks: ancestry.forks };
+  return { version: versionRequiredByState(machine), erasureIndex, forks: ancestry.counterGaps };
 }
 
 /**

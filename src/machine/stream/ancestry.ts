@@ -12,7 +12,7 @@ export interface AncestryContent {
 }
 
 /** An applied `ancestry` record. No event has a counter from `gapStart` up to, but not including, `nextCounter`. */
-export interface Fork extends AncestryContent {
+export interface CounterGap extends AncestryContent {
   readonly index: number;
   readonly nextCounter: number;
 }
@@ -41,15 +41,15 @@ export class Ancestry {
   static readonly NONE = new Ancestry([]);
 
   /** Oldest first. Two gaps touch if no event was appended between two restores. */
-  readonly forks: readonly Fork[];
+  readonly counterGaps: readonly CounterGap[];
 
-  constructor(forks: readonly Fork[]) {
-    this.forks = forks;
+  constructor(counterGaps: readonly CounterGap[]) {
+    this.counterGaps = counterGaps;
   }
 
   /** Oldest first. */
   get ancestors(): AncestorLog[] {
-    return this.forks.flatMap(({ parents, gapStart, nextCounter, index }) => {
+    return this.counterGaps.flatMap(({ parents, gapStart, nextCounter, index }) => {
       const shared = { lastCounter: this.lastThrough(gapStart - 1), nextCounter, lastIndex: index - 1 };
       return parents.map((incarnation) => ({ incarnation, ...shared }));
     });
@@ -57,7 +57,7 @@ export class Ancestry {
 
   /** The index of the last `ancestry` record, or 0. */
   get lastIndex(): number {
-    return this.forks.at(-1)?.index ?? 0;
+    return this.counterGaps.at(-1)?.index ?? 0;
   }
 
   lineageOf(incarnation: string): Lineage {
@@ -65,12 +65,12 @@ export class Ancestry {
   }
 
   descendsFrom(incarnation: string): boolean {
-    return this.forks.some(({ parents }) => parents.includes(incarnation));
+    return this.counterGaps.some(({ parents }) => parents.includes(incarnation));
   }
 
   after({ kind, index, firstCounter, payload }: CommittedRecord): Ancestry {
     if (kind !== 'ancestry') return this;
-    return new Ancestry([...this.forks, { index, nextCounter: firstCounter, ...decodeAncestry(payload) }]);
+    return new Ancestry([...this.counterGaps, { index, nextCounter: firstCounter, ...decodeAncestry(payload) }]);
   }
 
   isInGap(sought: number): boolean {
@@ -80,7 +80,7 @@ export class Ancestry {
   /** The lowest counter outside the gaps that is at least `from`. */
   firstFrom(from: number): Counter {
     let first = from;
-    for (const { gapStart, nextCounter } of this.forks)
+    for (const { gapStart, nextCounter } of this.counterGaps)
       if (gapStart <= first && first < nextCounter) first = nextCounter;
     return counter(first);
   }
@@ -88,9 +88,9 @@ export class Ancestry {
   /** The highest counter outside the gaps that is at most `through`, or 0. */
   lastThrough(through: number): Counter {
     let last = through;
-    for (let at = this.forks.length - 1; at >= 0; at--) {
-      const fork = this.forks[at];
-      if (fork !== undefined && fork.gapStart <= last && last < fork.nextCounter) last = fork.gapStart - 1;
+    for (let at = this.counterGaps.length - 1; at >= 0; at--) {
+      const gap = this.counterGaps[at];
+      if (gap !== undefined && gap.gapStart <= last && last < gap.nextCounter) last = gap.gapStart - 1;
     }
     return counter(last);
   }
@@ -106,7 +106,7 @@ export class Ancestry {
   /** The number of counters from `first` to `last`, inclusive, that are not in a gap. */
   count(first: number, last: number): number {
     let count = Math.max(0, last - first + 1);
-    for (const { gapStart, nextCounter } of this.forks)
+    for (const { gapStart, nextCounter } of this.counterGaps)
       count -= Math.max(0, Math.min(last + 1, nextCounter) - Math.max(first, gapStart));
     return count;
   }
@@ -114,7 +114,7 @@ export class Ancestry {
   /** The counter at which the last `count` events before `end` begin, or 1 if there are fewer. */
   firstOfLast(count: number, end: number): number {
     let first = end - count;
-    for (const { gapStart, nextCounter } of this.forks.toReversed())
+    for (const { gapStart, nextCounter } of this.counterGaps.toReversed())
       if (nextCounter <= end && first < nextCounter) first -= nextCounter - gapStart;
     return Math.max(1, first);
   }

@@ -51,7 +51,7 @@ export function versionRequiredByRecord(
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
   if (Number.isFinite(machine.erasesErrorsFrom)) return VERSION_7;
-  if (machine.ancestry.forks.length > 0) return VERSION_6;
+  if (machine.ancestry.counterGaps.length > 0) return VERSION_6;
   if (machine.links !== undefined || machine.imports.length > 0) return VERSION_6;
   if (machine.recurring !== undefined) return VERSION_6;
   // Without the ledger, the events after a rewound position would be delivered again.

@@ -18,7 +18,7 @@ import { keysIn, progressIn, stampedBatches } from '../../event/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { ClusterRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, Sha256, StateMachine } from '../state-machine.js';
-import { Ancestry, type Fork } from './ancestry.js';
+import { Ancestry, type CounterGap } from './ancestry.js';
 import { type Channel, changedChannels, decodeChannelChange } from './channels.js';
 import {
   changedSettings,
@@ -101,7 +101,7 @@ interface State {
 /** The first line of the encoded state. Fields with default values are omitted. */
 type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'channels' | 'ancestry'> &
   Partial<Pick<State, 'producersMs' | 'corrections' | 'validation' | 'channels'>> & {
-    readonly forks?: readonly Fork[];
+    readonly forks?: readonly CounterGap[];
     readonly groups?: ReturnType<ConsumerGroups['encoded']>;
     readonly producers?: ReturnType<LegacyProducers['encoded']>;
     /** Whether the encoded state contains idempotency keys. They are stored before the producers. */
@@ -257,7 +257,7 @@ export class StreamMachine implements StateMachine {
       recurring: this.state.recurring,
       erasureIndex: this.state.erasureIndex,
       erasesErrorsFrom: this.state.erasesErrorsFrom,
-      forks: this.ancestry.forks.length === 0 ? undefined : this.ancestry.forks,
+      forks: this.ancestry.counterGaps.length === 0 ? undefined : this.ancestry.counterGaps,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
       hasKeys: this.recentKeys && true,

@@ -8,8 +8,8 @@ import {
   listingOf,
   lockClusterBackup,
   nameOfListed,
-  runOfFolder,
   readBackupList,
+  runOfFolder,
   tailOf,
   writeBackupList,
 } from '../../backup/directory/index.js';

@@ -3,12 +3,12 @@ import { basename, dirname, join } from 'node:path';
 import { BackupFolder, STREAM_FOLDER } from '../../backup/directory/index.js';
 import { lastShared } from '../../backup/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
-import { timeOfFork } from '../ancestry-record.js';
+import { timeOfGap } from '../ancestry-record.js';
 
 /** When the stream was last restored or recovered, or 0. */
 export function restoredMs(folder: BackupFolder): number {
-  const fork = folder.ancestry.forks.at(-1);
-  return fork === undefined ? 0 : timeOfFork(fork);
+  const gap = folder.ancestry.counterGaps.at(-1);
+  return gap === undefined ? 0 : timeOfGap(gap);
 }
 
 /** The backups of the streams that this one has replaced. */

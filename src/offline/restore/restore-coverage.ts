@@ -2,7 +2,7 @@
 import type { BucketStream, History } from '../../backup/index.js';
 import { LIMITS } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
-import { timeOfFork } from '../ancestry-record.js';
+import { timeOfGap } from '../ancestry-record.js';
 
 /** The time up to which the bucket has all records of these streams. */
 export function coveredMsOf({ summary }: History, streams: readonly BucketStream[]): number {
@@ -31,8 +31,8 @@ export function* coverageWarnings(
     yield 'the restore point is later than the last upload: the cluster was idle after ' +
       `${new Date(coveredMs).toISOString()}, or its later events are missing`;
   // The stream `default` cannot be deleted, so its last gap dates from the restore of the whole cluster.
-  const fork = history.streams.find(({ name }) => name === DEFAULT_STREAM)?.ancestry.forks.at(-1);
-  if (fork !== undefined && throughMs < Math.min(timeOfFork(fork), history.startedMs))
+  const fork = history.streams.find(({ name }) => name === DEFAULT_STREAM)?.ancestry.counterGaps.at(-1);
+  if (fork !== undefined && throughMs < Math.min(timeOfGap(fork), history.startedMs))
     yield `the restore point precedes history ${id}, which began with a restore or recovery and lacks anything that ` +
       'was left out then. If you have the earlier history, select it with --history';
 }

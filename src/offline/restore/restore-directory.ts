@@ -6,8 +6,8 @@ import {
   clustersByFolder,
   type ListedStream,
   nameOfListed,
-  runOfFolder,
   readBackupList,
+  runOfFolder,
   summaryOfList,
 } from '../../backup/directory/index.js';
 import { lastSearchedBy, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';

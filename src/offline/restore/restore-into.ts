@@ -37,7 +37,7 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
   const plan = await planRestore(options, stream);
   const log = present(plan.logs[0], 'no stream was selected');
   const restore = await StreamRestore.prepare(log, plan);
-  countUnusedErasures([restore.descent], erasures);
+  countUnusedErasures([restore.inheritance], erasures);
   const hasErasures = log.pending !== undefined || erasures.length > 0;
   const needed = Math.max(log.version, hasErasures ? FEATURES.erasure.version : 0);
   const checkpoint = encodeCheckpoint(restore.checkpoint, checkpointFormatOf(needed));

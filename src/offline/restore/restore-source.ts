@@ -1,9 +1,9 @@
 import type { ClusterBackupSummary } from '../../backup/directory/index.js';
-import type { BackedUpRun, Removal } from '../../backup/index.js';
+import { type BackedUpRun, initialCheckpoint, type Removal } from '../../backup/index.js';
 import { type CounterSet, FIRST_VERSION, FlotillaError, invalidArgument, present } from '../../base/index.js';
-import { type Erased, type ExportedErasure, type InitialSettings, StreamMachine } from '../../machine/stream/index.js';
+import type { Erased, ExportedErasure, InitialSettings } from '../../machine/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
-import { type CatalogueCopy, type Checkpoint, EMPTY_LOG_TAIL, type LogTail } from '../../wire/index.js';
+import type { CatalogueCopy, Checkpoint, LogTail } from '../../wire/index.js';
 import type { BackupSummary } from '../backup/backup.js';
 import type { RecordChunks, RestorePoint } from './restore-point.js';
 
@@ -116,12 +116,10 @@ export function emptyLog(stream: string): SourceLog {
   const unknown = '0'.repeat(32);
   const origin = { directory: '', stream, clusterId: unknown, incarnation: unknown, confirmed: true };
   const extent = { firstIndex: 1, lastIndex: 0, lastTerm: 0, firstCounter: 1, lastCounter: 0, files: 0, bytes: 0 };
-  const membership = { voters: [], outgoing: [], learners: [], members: [] };
-  const start = { incarnation: unknown, before: EMPTY_LOG_TAIL, membership, membershipIndex: EMPTY_LOG_TAIL.index };
   return {
     summary: { ...origin, ...extent, takenAt: new Date(0).toISOString() },
     version: FIRST_VERSION,
-    checkpoint: async () => ({ ...start, state: StreamMachine.initial().encode() }),
+    checkpoint: async () => initialCheckpoint(unknown),
     async *records() {
       yield [];
     },

@@ -4,7 +4,7 @@ import { FEATURES } from '../../operations/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
 import type { Checkpoint, LogRecord } from '../../wire/index.js';
 import type { BackupSummary } from '../backup/backup.js';
-import { Descent } from './descent.js';
+import { Inheritance } from './inheritance.js';
 import { RestoreCensus, type RestoredEvents } from './restore-census.js';
 import { LogCut, type RecordChunks, requireWithin, timeOf } from './restore-point.js';
 import { withoutLimits, withoutRetention } from './restore-rewrite.js';
@@ -37,16 +37,16 @@ export interface RestoreRun {
 
 /** Turns a backed-up log into the log of a new stream. Every kind of restore and the dry run use it. */
 export class StreamRestore {
-  readonly descent: Descent;
+  readonly inheritance: Inheritance;
   private readonly reader: SourceReader;
   private readonly run: RestoreRun;
   private readonly earlierBytes: number;
   /** The state before the chunk that {@link records} has yielded last. */
   private state: StreamMachine | undefined;
 
-  private constructor(reader: SourceReader, descent: Descent, run: RestoreRun) {
+  private constructor(reader: SourceReader, inheritance: Inheritance, run: RestoreRun) {
     this.reader = reader;
-    this.descent = descent;
+    this.inheritance = inheritance;
     this.run = run;
     this.earlierBytes = run.progress.bytes;
   }
@@ -57,11 +57,11 @@ export class StreamRestore {
     const stored = await log.checkpoint();
     const checkpoint = retention === false ? withoutLimits(stored) : stored;
     const reader = new SourceReader(log, run.warnings);
-    const descent = await Descent.of(
+    const inheritance = await Inheritance.of(
       { incarnation: log.summary.incarnation, checkpoint, pending: log.pending, records: () => reader.scan() },
       { erasures, later: log.laterErasures, isPartial: point !== undefined },
     );
-    return new StreamRestore(reader, descent, run);
+    return new StreamRestore(reader, inheritance, run);
   }
 
   get lastTerm(): number {
@@ -69,7 +69,7 @@ export class StreamRestore {
   }
 
   get checkpoint(): Checkpoint {
-    return this.descent.checkpoint;
+    return this.inheritance.checkpoint;
   }
 
   /**
@@ -77,14 +77,14 @@ export class StreamRestore {
    * can be called again to start over.
    */
   async *records(version: number = FEATURES.ancestry.version): AsyncGenerator<readonly LogRecord[], StreamOutcome> {
-    const { reader, descent, checkpoint } = this;
+    const { reader, inheritance, checkpoint } = this;
     const { selection, progress } = this.run;
     const { summary: backup } = reader.log;
     const begin = checkpoint.before;
     const uncut = { begin, takenMs: Date.parse(backup.takenAt), records: () => reader.read() };
     const cut = new LogCut(uncut, selection.point);
     const kept = selection.retention === false ? withoutRetention(cut.records(), begin) : cut.records();
-    const [copy, census] = [descent.begin(), new RestoreCensus(checkpoint)];
+    const [copy, census] = [inheritance.begin(), new RestoreCensus(checkpoint)];
     const { machine } = census;
     this.state = machine;
     progress.bytes = this.earlierBytes;
@@ -108,7 +108,7 @@ export class StreamRestore {
     };
     for (const warning of this.warningsOf(contents, cut, census))
       this.run.warnings.add(`stream ${backup.stream} ${warning}`);
-    const { incarnation, ancestors } = descent;
+    const { incarnation, ancestors } = inheritance;
     const hasEvents = machine.lastCounter >= begin.nextCounter;
     return { incarnation, ancestors, contents, hasEvents, hasLaterBatch: cut.hasLaterBatch };
   }
@@ -154,7 +154,7 @@ export class StreamRestore {
     if (lastSearched < lastCounter)
       yield `was later replaced by a restore, whose erasures did not search its events after ${lastSearched}. ` +
         'Repeat them, unless you also ran them with --backup';
-    const listed = lastUnsearched(this.descent, this.run.selection.erasures);
+    const listed = lastUnsearched(this.inheritance, this.run.selection.erasures);
     const unsearched = Math.min(Math.max(this.reader.firstSearched - 1, listed), lastCounter);
     if (census.count(firstCounter, unsearched) > 0)
       yield `has events ${firstCounter} to ${unsearched} again, which an erasure did not search because retention ` +

@@ -27,6 +27,6 @@ export async function reportedCheckpoint(stream: Stream, projection: Projection)
   // Release 0.4.0 started a replay at the counter before the missed event, with actor 1.
   const isReplayStart = pending === 'seek' && coverage?.replay !== undefined;
   // A restore without retention brings back the last removed event, whose actor the instance could not know.
-  const precedesRestore = ancestry.descendsFrom(incarnation) && counter < (ancestry.forks.at(-1)?.gapStart ?? 0);
+  const precedesRestore = ancestry.descendsFrom(incarnation) && counter < (ancestry.counterGaps.at(-1)?.gapStart ?? 0);
   return isReplayStart || precedesRestore ? await checkpointThrough(stream, counter, actor) : checkpoint;
 }

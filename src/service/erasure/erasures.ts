@@ -267,7 +267,7 @@ function holdersOf(stream: Stream, view: ClusterView): Holders {
   const incarnations = state.ancestry.ancestors
     .map(({ incarnation }) => incarnation)
     .filter((ancestor) => !streams.some(({ incarnation }) => incarnation === ancestor));
-  const isInherited = state.ancestry.forks.some(({ index }) => index > state.erasureIndex);
+  const isInherited = state.ancestry.counterGaps.some(({ index }) => index > state.erasureIndex);
   const ancestors = { incarnations, inheritedThrough: isInherited ? state.erasureIndex : undefined };
   const hasDeletedStreams = streams.length < nextGroup - 1;
   const mayHaveCopies = state.erasureIndex > 0 && incarnations.length > 0 && hasDeletedStreams;

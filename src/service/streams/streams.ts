@@ -123,5 +123,5 @@ export function requireIncarnation(stream: Stream, incarnation: string, field = 
 
 /** Undefined unless the stream was restored or recovered. */
 export function ancestryOf({ state }: Stream): proto.StreamAncestry | undefined {
-  return state.ancestry.forks.length === 0 ? undefined : { ancestors: state.ancestry.ancestors };
+  return state.ancestry.counterGaps.length === 0 ? undefined : { ancestors: state.ancestry.ancestors };
 }

@@ -95,7 +95,8 @@ export class Backlog {
     const { lastCounter: end, erasureIndex, ancestry } = this.log.group.state.machine;
     // The replicated number of parked events includes copies that were erased, or that retention has removed. A
     // restored stream has no record of an erasure that was made only in its backup.
-    const recountsParked = group.parked > 0 && (firstCounter > 1 || erasureIndex > 0 || ancestry.forks.length > 0);
+    const recountsParked =
+      group.parked > 0 && (firstCounter > 1 || erasureIndex > 0 || ancestry.counterGaps.length > 0);
     const missedRanges = missedSpansOf(group.ledger).flatMap(({ ranges }) => ranges);
     const sets = {
       unsettled: EventSet.unsettled(group, firstCounter, end),

@@ -223,7 +223,6 @@ async function runSeed(context: TestContext, seed: number): Promise<World['verdi
       await momentBetween();
     }
   } catch (cause) {
-    if (process.env.DUMP) (await import('node:fs')).writeFileSync(`/tmp/model-trace-${seed}`, world.bucket.trace.join('\n').replace(/[0-9a-f]{32}\//g,'').replace(/-0+(\d+)-\d+-(\w{3})\w+/g,'-$1-$2')); // DEBUG
     throw new Error(`${cause}\n${world.bucket.trace.slice(-100).join('\n')}`, { cause });
   }
   context.diagnostic(JSON.stringify(world.verdicts));

@@ -20,12 +20,12 @@ test('the arithmetic across gaps agrees with a list of the counters', () => {
     fc.property(runs, fc.nat(40), fc.nat(40), (lengths, one, other) => {
       const events: number[] = [];
       let next = 1;
-      const forks = lengths.map(([count, gap], index) => {
+      const counterGaps = lengths.map(([count, gap], index) => {
         for (let left = count; left > 0; left--) events.push(next++);
         next += gap;
         return { parents: [], index, gapStart: next - gap, nextCounter: next };
       });
-      const ancestry = new Ancestry(forks);
+      const ancestry = new Ancestry(counterGaps);
       const start = ancestry.firstOfLast(other + 1, next);
       assert.deepEqual(
         events.filter((each) => each >= start),

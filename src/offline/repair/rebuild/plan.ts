@@ -21,7 +21,7 @@ import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../.
 import { sha256Hex } from '../../../wire/index.js';
 import type { StoppedNodeAddress } from '../../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.js';
-import { forkLogs } from './fork-logs.js';
+import { appendAncestry } from './append-ancestry.js';
 import { indexLogs, type OnIndexed } from './index-logs.js';
 import type { Inventory } from './inventory.js';
 import { installStaged, stage } from './staging.js';
@@ -92,7 +92,7 @@ export async function completePlan(
   const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
   // Drop `trackedBoot`, because the staged journal has no boot stamp to check against it.
   const { trackedBoot: __, ...untracked } = node.identity;
-  await forkLogs({ ...node, identity: untracked }, groups);
+  await appendAncestry({ ...node, identity: untracked }, groups);
   await beginNewCluster({ ...node, identity: untracked }, { clusterId, incarnations });
   // Use the newest format: the replicas may come from survivors that activated a cluster version that this node missed.
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };

@@ -58,8 +58,8 @@ export function salvageStream(options: SalvageOptions): Promise<SalvagedStream> 
       const { firstCounter, lastCounter, ancestry, hasLinks, loss } = await assess(log);
       if (backupDirectory !== undefined) {
         const known = incarnationIn(log.best.view) ?? incarnation;
-        const parent = known !== '' && (await mayRecordAncestry(path)) ? known : undefined;
-        await writeBackup(resolve(backupDirectory), log, { stream, clusterId: sources.clusterId ?? '', parent });
+        const ancestor = known !== '' && (await mayRecordAncestry(path)) ? known : undefined;
+        await writeBackup(resolve(backupDirectory), log, { stream, clusterId: sources.clusterId ?? '', ancestor });
       }
       if (onEvents !== undefined) await sendEvents(log, { firstCounter, hasLinks }, onEvents);
       const missing = loss.missing.reduce((sum, range) => sum + range.lastCounter - range.firstCounter + 1, 0);
@@ -114,13 +114,13 @@ interface BackupSubject {
   readonly stream: string;
   readonly clusterId: string;
   /** The incarnation to record as an ancestor, so that its erasure lists and checkpoints apply. */
-  readonly parent: string | undefined;
+  readonly ancestor: string | undefined;
 }
 
 async function writeBackup(
   path: string,
   log: SalvagedLog,
-  { stream, clusterId, parent }: BackupSubject,
+  { stream, clusterId, ancestor }: BackupSubject,
 ): Promise<void> {
   const release = await lockBackupFolder(path);
   try {
@@ -138,7 +138,7 @@ async function writeBackup(
       tail = tailAfter(record);
     }
     // The restore adds the gap.
-    if (parent !== undefined) await writer.add(ancestryRecord(tail, [parent], tail.nextCounter));
+    if (ancestor !== undefined) await writer.add(ancestryRecord(tail, [ancestor], tail.nextCounter));
     await writer.finish(false);
   } finally {
     await release();

@@ -60,7 +60,7 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
   }
   const unreached = Math.max(0, best.last.index - machine.appliedIndex);
   const { ancestry, begin, lastCounter } = machine;
-  const gaps = ancestry.forks.map(({ gapStart, nextCounter }): CounterRange => [gapStart, nextCounter - 1]);
+  const gaps = ancestry.counterGaps.map(({ gapStart, nextCounter }): CounterRange => [gapStart, nextCounter - 1]);
   const missing = without(mergeRanges(ranges), mergeRanges([[0, begin.firstCounter - 1], ...gaps]));
   return {
     firstCounter: ancestry.firstFrom(begin.firstCounter),

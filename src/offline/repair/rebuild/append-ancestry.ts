@@ -8,7 +8,7 @@ import { InheritedErasures } from '../../inherited-erasures.js';
 import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '../../new-cluster-membership.js';
 
 /** Appends the listed erasures and an ancestry record to each stream that gets a new incarnation. Idempotent. */
-export async function forkLogs(node: StoppedFolder, groups: NewClusterPlan['groups']): Promise<void> {
+export async function appendAncestry(node: StoppedFolder, groups: NewClusterPlan['groups']): Promise<void> {
   const storage = await openFolder(node);
   try {
     for (const { group, parent, erased = [] } of groups) {

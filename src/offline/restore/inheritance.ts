@@ -21,7 +21,7 @@ import { InheritedErasures } from '../inherited-erasures.js';
 import { tailAfterAll } from '../new-cluster-membership.js';
 
 /** The backed-up log from which a stream is restored. */
-export interface ParentLog {
+export interface AncestorBackup {
   readonly incarnation: string;
   readonly checkpoint: Checkpoint;
   /** Yields all records, including those after the restore point. */
@@ -30,7 +30,7 @@ export interface ParentLog {
   readonly pending?: Erased | undefined;
 }
 
-export interface DescentOptions {
+export interface InheritanceOptions {
   readonly erasures?: readonly ExportedErasure[] | undefined;
   /** The erasures that the backup holds outside this log. */
   readonly later?: readonly Removal[] | undefined;
@@ -38,16 +38,16 @@ export interface DescentOptions {
   readonly isPartial: boolean;
 }
 
-interface Inheritance {
+interface Inherited {
   readonly incarnation: string;
   readonly start: StreamMachine;
-  /** The parent's ancestors. Those in its records are missing if nothing required a scan. */
+  /** The backed-up stream's ancestors. Those in its records are missing if nothing required a scan. */
   readonly ancestors: readonly AncestorLog[];
   /** The events to remove from the records. */
   readonly leftOut: Erased | undefined;
   /** The events that the restored stream must list as erased. */
   readonly erased: CounterSet;
-  /** The parent's erasure records. Empty if nothing required a scan. */
+  /** The ancestor's erasure records. Empty if nothing required a scan. */
   readonly own: readonly OwnErasure[];
 }
 
@@ -59,28 +59,31 @@ interface OwnErasure extends ErasurePart {
 const AFTER_ALL_RECORDS: LogIndex = logIndex(Number.MAX_SAFE_INTEGER);
 
 /** Determines the ancestors and the erasures that a restored stream inherits. */
-export class Descent implements Lineage {
+export class Inheritance implements Lineage {
   readonly incarnation: string;
   readonly ancestors: readonly AncestorLog[];
-  /** The parent's checkpoint, without erased data. */
+  /** The ancestor's checkpoint, without erased data. */
   readonly checkpoint: Checkpoint;
-  private readonly inheritance: Inheritance;
+  private readonly inherited: Inherited;
 
-  private constructor(checkpoint: Checkpoint, inheritance: Inheritance) {
-    const { incarnation, ancestors, leftOut } = inheritance;
+  private constructor(checkpoint: Checkpoint, inherited: Inherited) {
+    const { incarnation, ancestors, leftOut } = inherited;
     this.incarnation = incarnation;
     this.ancestors = ancestors;
     this.checkpoint = leftOut === undefined ? checkpoint : purgeCheckpoint(checkpoint, leftOut);
-    this.inheritance = inheritance;
+    this.inherited = inherited;
   }
 
   /** Reads the whole backup if later records can affect earlier ones. */
-  static async of(parent: ParentLog, { erasures = [], later = [], isPartial }: DescentOptions): Promise<Descent> {
-    const { incarnation, checkpoint, pending } = parent;
+  static async of(
+    ancestor: AncestorBackup,
+    { erasures = [], later = [], isPartial }: InheritanceOptions,
+  ): Promise<Inheritance> {
+    const { incarnation, checkpoint, pending } = ancestor;
     const start = checkpoint.before.index === 0 ? StreamMachine.initial() : StreamMachine.decode(checkpoint.state);
     let { ancestry } = start;
     const own: OwnErasure[] = [];
-    for await (const records of isPartial || erasures.length + later.length > 0 ? parent.records() : [])
+    for await (const records of isPartial || erasures.length + later.length > 0 ? ancestor.records() : [])
       for (const record of records) {
         ancestry = ancestry.after(record);
         if (record.kind === 'erasure') own.push({ index: record.index, ...decodeErasure(record.payload) });
@@ -96,12 +99,12 @@ export class Descent implements Lineage {
     const leftOut =
       listed.last === 0 && schedules.size === 0 ? pending : { through: AFTER_ALL_RECORDS, counters, recurring };
     const erased = CounterSet.union([listed, ...own.map((each) => each.counters)]);
-    return new Descent(checkpoint, { incarnation, start, ancestors, leftOut, erased, own });
+    return new Inheritance(checkpoint, { incarnation, start, ancestors, leftOut, erased, own });
   }
 
   /** Starts one pass over the records. */
   begin(): DescendantLog {
-    return new DescendantLog(this.inheritance);
+    return new DescendantLog(this.inherited);
   }
 }
 
@@ -109,19 +112,19 @@ export class Descent implements Lineage {
 export class DescendantLog {
   /** Covers the records returned so far. */
   ancestry: Ancestry;
-  private readonly inheritance: Inheritance;
+  private readonly inherited: Inherited;
   private readonly erasures: InheritedErasures;
   private lastCounter = 0;
 
-  constructor(inheritance: Inheritance) {
-    this.inheritance = inheritance;
-    this.ancestry = inheritance.start.ancestry;
-    this.erasures = new InheritedErasures(inheritance.erased, inheritance.start.erasureIndex);
+  constructor(inherited: Inherited) {
+    this.inherited = inherited;
+    this.ancestry = inherited.start.ancestry;
+    this.erasures = new InheritedErasures(inherited.erased, inherited.start.erasureIndex);
   }
 
   /** The number of events and copies that were left out so far. */
   get erasedEvents(): number {
-    const { leftOut, start } = this.inheritance;
+    const { leftOut, start } = this.inherited;
     let count = 0;
     for (const [first, last] of CounterSet.union([
       leftOut?.counters ?? CounterSet.EMPTY,
@@ -133,7 +136,7 @@ export class DescendantLog {
 
   /** Removes the erased events and their copies from the next record. */
   take(record: LogRecord): LogRecord {
-    const { leftOut } = this.inheritance;
+    const { leftOut } = this.inherited;
     this.ancestry = this.ancestry.after(record);
     this.lastCounter = record.firstCounter + record.eventCount - 1;
     const copies = this.erasures.observe(record);
@@ -148,11 +151,11 @@ export class DescendantLog {
     version: number = FEATURES.ancestry.version,
     schedules: readonly RecurringSchedule[] = [],
   ): LogRecord[] {
-    const later = recurringRecordsOf(this.inheritance.own.filter(({ index }) => index > tail.index));
+    const later = recurringRecordsOf(this.inherited.own.filter(({ index }) => index > tail.index));
     const records = this.erasures.recordsAfter(tail, this.ancestry, { schedules, records: later });
     if (!versionHas(version, FEATURES.ancestry)) return records;
     // A restore point before an earlier restore cuts off its ancestry record, but that ancestor has these events too.
-    const { ancestors, incarnation } = this.inheritance;
+    const { ancestors, incarnation } = this.inherited;
     const cutOff = ancestors.map((each) => each.incarnation).filter((each) => !this.ancestry.descendsFrom(each));
     const record = ancestryRecord(tailAfterAll(tail, records), [...cutOff, incarnation]);
     this.ancestry = this.ancestry.after(record);
