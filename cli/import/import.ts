@@ -79,12 +79,14 @@ async function flagsOf(settings: Settings): Promise<ImportFlags> {
   const name = settings.checkedText('name', (text) => checkGroupName(text, 'name'));
   const systemPrefix = settings.checkedText('system-prefix', (text) => checkNamespace(text, 'prefix'));
   if (settings.flag('verify') && name === undefined) settings.missing('name', ': --verify checks a named import');
+  // Cursors store the checksum, so the zone keeps the form in which 0.4.0 serialized it.
+  const timeZone = input.timeZone && { name: input.timeZone.name, format: {}, offsetsByDay: {} };
   return {
     filter: compileFilter({ globs, types, anyOf: anyOf && queryItemsFrom(anyOf, 'anyOf'), ...terms }),
     systemPrefix,
     input,
     name,
-    checksum: crc32(JSON.stringify([filter, input, systemPrefix])),
+    checksum: crc32(JSON.stringify([filter, { ...input, timeZone }, systemPrefix])),
     verify: settings.flag('verify'),
     keepParents: settings.flag('keep-parents'),
     dryRun: settings.flag('dry-run'),

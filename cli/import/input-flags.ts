@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
+import { TimeZone } from '../../src/base/index.js';
 import { collect } from '../command-word.js';
 import type { Settings } from '../io/options.js';
 import { FORMATS, type InputOptions } from './input.js';
 import { mapRulesOf } from './map-rules.js';
-import { TimeZone } from './time-zone.js';
 import { DATE_ORDERS } from './times.js';
 import { DECIMAL_MARKS } from './values.js';
 

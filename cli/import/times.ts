@@ -1,5 +1,5 @@
 /** Reads the times that databases and spreadsheets write. Unlike a flag, a file has no default time zone. */
-import { offsetMsOf, type TimeZone } from './time-zone.js';
+import { offsetMsOf, type TimeZone } from '../../src/base/index.js';
 import { BadValue } from './values.js';
 
 export const DATE_ORDERS = ['dmy', 'mdy'] as const;
@@ -39,6 +39,7 @@ const POSSIBLE_HOURS = new Map(
     IST: [1, 2, 5.5],
     KST: [8.5, 9],
     MDT: [-6],
+    MSD: [4],
     MSK: [3, 4],
     MST: [-7, 8],
     NZDT: [13],
@@ -47,13 +48,16 @@ const POSSIBLE_HOURS = new Map(
     PST: [-8, 8],
     SAST: [2],
     SGT: [8],
+    WIB: [7],
+    WIT: [9],
+    WITA: [8],
   }),
 );
 
 const SECONDS = String.raw`(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?`;
 const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::${SECONDS})?(?: ?(?<half>[ap])\.?m\.?)?`;
 const OFFSET = String.raw`(?:UTC|GMT)?(?<offset>[+-][\d:]+)(?: \(.*\)| [a-z]{3,4})?`;
-const ZONE = `(?: ?(?:${OFFSET}|(?<zone>Z|UTC|[a-z]{2,3}T|MSK)))?`;
+const ZONE = `(?: ?(?:${OFFSET}|(?<zone>Z|UTC|[a-z]{2,3}T|${[...POSSIBLE_HOURS.keys()].join('|')})))?`;
 const TIME = `(?:(?:T|,? )${CLOCK}${ZONE})?`;
 const WEEKDAY = '(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?';
 

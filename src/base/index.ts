@@ -32,6 +32,7 @@ export * from './recurring.js';
 export * from './released-wording.js';
 export * from './secret-file.js';
 export * from './secrets.js';
+export * from './time-zone.js';
 export * from './version-error.js';
 export * from './words.js';
 export * from './work.js';

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { cellsOf, parsedCells } from '../../cli/import/csv-cells.js';
 import { mapRulesOf } from '../../cli/import/map-rules.js';
 import { Omissions } from '../../cli/import/omissions.js';
-import { TimeZone } from '../../cli/import/time-zone.js';
 import { timeOf } from '../../cli/import/times.js';
+import { TimeZone } from '../../src/base/index.js';
 import { fc } from '../support/fast-check.js';
 import { entriesOf } from '../support/import-files.js';
 
@@ -194,6 +194,12 @@ test('a time is read only if it has one meaning', (t) => {
     assert.throws(() => timeOf(text, options), message, text);
 });
 
+test('--time-zone accepts the same names as a schedule', () => {
+  assert.equal(timeOf('2024-03-01 08:00', { timeZone: new TimeZone('Singapore') }), Date.parse('2024-03-01T00:00Z'));
+  for (const name of ['BST', 'EST', '+01:00', 'Mars/Olympus'])
+    assert.throws(() => new TimeZone(name), /not a time zone/);
+});
+
 test('a zone abbreviation must agree with --time-zone, and selects one of two equal local times', () => {
   const read = (text: string, zone: string): number => timeOf(text, { timeZone: new TimeZone(zone) });
   for (const [text, zone, expected] of [
@@ -203,6 +209,9 @@ test('a zone abbreviation must agree with --time-zone, and selects one of two eq
     ['2024-03-01 14:30 CST', 'Asia/Shanghai', '2024-03-01T06:30Z'],
     ['2024-03-01 14:30 IST', 'Asia/Kolkata', '2024-03-01T09:00Z'],
     ['2024-03-01 14:30 BRT', 'America/Sao_Paulo', '2024-03-01T17:30Z'],
+    ['01/01/2018 07:00:00 WIB', 'Asia/Jakarta', '2018-01-01T00:00Z'],
+    ['2018-01-01 08:00:00 WITA', 'Asia/Makassar', '2018-01-01T00:00Z'],
+    ['2010-07-01 04:00:00 MSD', 'Europe/Moscow', '2010-07-01T00:00Z'],
   ] as const)
     assert.equal(read(text, zone), Date.parse(expected), text);
   for (const [text, zone] of [
@@ -210,6 +219,8 @@ test('a zone abbreviation must agree with --time-zone, and selects one of two eq
     ['2024-03-01 14:30 BRT', 'UTC'],
     ['2024-03-01 14:30 PST', 'America/Chicago'],
     ['2024-07-01 14:30 BST', 'Europe/Berlin'],
+    ['2024-07-01 14:30 WIB', 'Asia/Makassar'],
+    ['2024-07-01 14:30 WIT', 'Asia/Jakarta'],
   ] as const)
     assert.throws(() => read(text, zone), new RegExp(`${zone} does not use ${text.slice(-3)}`), text);
 });

@@ -1,9 +1,8 @@
 import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument, messageOf, TimeZone } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 import type { Timing } from '../../machine/stream/index.js';
-import { type OffsetAt, offsetsOf } from './time-zone.js';
 
 const SECOND_MS = 1000;
 /** No time zone changes its offset twice within this time, or by more than this. */
@@ -64,7 +63,7 @@ let croner: typeof Croner | undefined;
 class CronTimes {
   private readonly text: string;
   private readonly cron: Croner.Cron;
-  private readonly offsetAt: OffsetAt;
+  private readonly zone: TimeZone;
   private readonly isEveryHour: boolean;
   private readonly isEveryMinute: boolean;
 
@@ -82,19 +81,24 @@ class CronTimes {
       throw invalidArgument(`cron: ${problem} (${messageOf(cause)})`, { cause });
     }
     requireUnambiguousDays(cron);
-    this.offsetAt = offsetsOf(timeZone);
+    try {
+      this.zone = new TimeZone(timeZone);
+    } catch (cause) {
+      const problem = `${excerpt(timeZone)} is not a time zone; use a name such as Europe/Berlin or UTC`;
+      throw invalidArgument(`timeZone: ${problem}`, { cause });
+    }
   }
 
   after(afterMs: number): number {
-    const { offsetAt } = this;
-    let [fromMs, offsetMs] = [afterMs, offsetAt(afterMs)];
+    const { zone } = this;
+    let [fromMs, offsetMs] = [afterMs, zone.offsetAt(afterMs)];
     for (;;) {
       const localMs = this.localAfter(fromMs + offsetMs);
       const candidateMs = localMs - offsetMs;
       const untilMs = Math.min(candidateMs, fromMs + DAY_MS);
-      const laterOffsetMs = offsetAt(untilMs);
+      const laterOffsetMs = zone.offsetAt(untilMs);
       if (laterOffsetMs !== offsetMs) {
-        const changeMs = firstSecond(fromMs, untilMs, (ms) => offsetAt(ms) === laterOffsetMs);
+        const changeMs = firstSecond(fromMs, untilMs, (ms) => zone.offsetAt(ms) === laterOffsetMs);
         const isInGap = localMs < changeMs + laterOffsetMs;
         if (isInGap && !this.isEveryHour) return changeMs;
         [fromMs, offsetMs] = [changeMs - 1, laterOffsetMs];
@@ -103,15 +107,15 @@ class CronTimes {
       if (untilMs === candidateMs && (this.isEveryHour || this.isEveryMinute || !this.isRepeated(candidateMs)))
         return candidateMs;
       fromMs = Math.max(untilMs, candidateMs - DAY_MS);
-      offsetMs = offsetAt(fromMs);
+      offsetMs = zone.offsetAt(fromMs);
     }
   }
 
   /** Whether the clocks show this local time for the second time. */
   private isRepeated(ms: number): boolean {
-    const earlierOffsetMs = this.offsetAt(ms - DAY_MS);
-    const setBackMs = earlierOffsetMs - this.offsetAt(ms);
-    return setBackMs > 0 && this.offsetAt(ms - setBackMs) === earlierOffsetMs;
+    const earlierOffsetMs = this.zone.offsetAt(ms - DAY_MS);
+    const setBackMs = earlierOffsetMs - this.zone.offsetAt(ms);
+    return setBackMs > 0 && this.zone.offsetAt(ms - setBackMs) === earlierOffsetMs;
   }
 
   private localAfter(localMs: number): number {

@@ -8,23 +8,36 @@ export function offsetMsOf(text: string): number | undefined {
   return (sign === '-' ? -1000 : 1000) * (3600 * Number(hours) + 60 * Number(minutes) + Number(seconds));
 }
 
+/** A formatter is slow to create. The keys are valid names in lower case, of which there are about 600. */
+const FORMATTERS = new Map<string, Intl.DateTimeFormat>();
+
+function formatterOf(name: string): Intl.DateTimeFormat {
+  const problem = `${JSON.stringify(name)} is not a time zone such as UTC or Europe/Berlin`;
+  // Only some Node.js versions accept offsets. Abbreviations mislead: BST is Bangladesh, and EST has no summer time.
+  if (!/^(?:[a-z].{3,}|gmt)$/i.test(name)) throw new Error(problem);
+  const timeZone = name.toLowerCase();
+  try {
+    const format =
+      FORMATTERS.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+    FORMATTERS.set(timeZone, format);
+    return format;
+  } catch (cause) {
+    throw new Error(problem, { cause });
+  }
+}
+
 /** Converts local times of an IANA time zone. */
 export class TimeZone {
   readonly name: string;
-  private readonly format: Intl.DateTimeFormat;
-  /** Asking Intl for every row would take longer than the rest of the import. */
+  /** Undefined for UTC, which does not need the time zone data to be loaded. */
+  private readonly format: Intl.DateTimeFormat | undefined;
+  /** Asking Intl for every row would take longer than the rest of an import. */
   private readonly offsetsByDay = new Map<number, readonly [number, number]>();
 
+  /** Throws unless this process knows the time zone. */
   constructor(name: string) {
     this.name = name;
-    const problem = `${JSON.stringify(name)} is not a time zone such as UTC or Europe/Berlin`;
-    // Intl accepts some abbreviations, but reads BST as the time of Bangladesh.
-    if (!/^(?:UTC|GMT)$|\//i.test(name)) throw new Error(problem);
-    try {
-      this.format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
-    } catch (cause) {
-      throw new Error(problem, { cause });
-    }
+    this.format = name.toLowerCase() === 'utc' ? undefined : formatterOf(name);
   }
 
   /** The instants at which clocks show a time, which is given as if it were UTC. A clock change makes it 0 or 2. */
@@ -40,7 +53,9 @@ export class TimeZone {
     return offsets.filter((offset) => this.offsetAt(localMs - offset) === offset).map((offset) => localMs - offset);
   }
 
-  private offsetAt(timeMs: number): number {
+  /** The milliseconds by which local time is ahead of UTC at an instant. */
+  offsetAt(timeMs: number): number {
+    if (this.format === undefined) return 0;
     return offsetMsOf(this.format.format(timeMs).replace(/.*GMT/, '').replace('−', '-')) ?? 0;
   }
 }
