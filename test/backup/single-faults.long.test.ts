@@ -173,3 +173,20 @@ for (const harm of ['missing', 'corrupt'])
       assert.deepEqual(await eventsIn(site), EVENTS, key);
     }
   });
+
+test('if any object is unreadable for a whole round, nothing is lost or reported afterwards', async () => {
+  for (let at = 0, reads = 1; at < reads; at++) {
+    const site = new Site();
+    let hidden: { key: string; atMs: number } | undefined;
+    reads = 0;
+    const get = async (key: string) => {
+      if (reads++ === at) hidden = { key, atMs: site.nowMs };
+      return hidden?.key === key && hidden.atMs === site.nowMs ? undefined : await site.store.get(key);
+    };
+    const cluster = await writeHistory(site, Object.assign(Object.create(site.store), { get }));
+    await cluster.settle();
+    await cluster.round();
+    const reports = [...(await (await chooseHistory(site.store)).verify()), ...cluster.backup.status().problems];
+    assert.deepEqual([await eventsIn(site), reports, await site.holding('purged secret')], [EVENTS, [], []]);
+  }
+});

@@ -10,10 +10,10 @@ import { loopbackVariables } from './s3-servers.js';
  * becomes a response with its `status`, or 503.
  */
 export async function serveObjects(context: TestContext, store: ObjectStore) {
-  const bucket = { url: 's3://bucket', store };
+  const bucket = { url: 's3://bucket', store, headers: {} };
   const server = createServer((request, response) =>
     answer(bucket.store, request).then(
-      (body) => response.writeHead(body === undefined ? 404 : 200).end(body ?? '<Error><Code>NoSuchKey</Code></Error>'),
+      (body) => response.writeHead(body === undefined ? 404 : 200, bucket.headers).end(body ?? '<Error><Code>NoSuchKey</Code></Error>'),
       ({ status = 503 }) => response.writeHead(status).end(),
     ),
   );
