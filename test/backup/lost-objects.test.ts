@@ -122,7 +122,7 @@ for (const harm of ['missing', 'corrupt']) {
   });
 }
 
-test('an erasure is not reported as purged while held deltas have its events, which ends when they expire', async () => {
+test('an erasure stays pending until the held deltas with its events expire', async () => {
   const { site, cluster } = await withDeletedOrders();
   damage(site, 'missing', site.keys('delta').slice(3, 4));
   const index = cluster.main.erase(7);

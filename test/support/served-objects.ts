@@ -13,7 +13,10 @@ export async function serveObjects(context: TestContext, store: ObjectStore) {
   const bucket = { url: 's3://bucket', store, headers: {} };
   const server = createServer((request, response) =>
     answer(bucket.store, request).then(
-      (body) => response.writeHead(body === undefined ? 404 : 200, bucket.headers).end(body ?? '<Error><Code>NoSuchKey</Code></Error>'),
+      (body) =>
+        response
+          .writeHead(body === undefined ? 404 : 200, bucket.headers)
+          .end(body ?? '<Error><Code>NoSuchKey</Code></Error>'),
       ({ status = 503 }) => response.writeHead(status).end(),
     ),
   );

@@ -18,7 +18,9 @@ test('a node and an offline erasure warn of a bucket that keeps deleted versions
   await write(store.client, 'a', 'b');
   await untilBackedUp(store.client);
   await store.client.erase({ tags: ['text:a'] });
-  await until('doctor warns', async () => /^warning: .*keeps deleted objects/m.test(await backupFindings(store.client)));
+  await until('doctor warns', async () =>
+    /^warning: .*keeps deleted objects/m.test(await backupFindings(store.client)),
+  );
   await store.close();
   mock.resetCalls();
   await eraseInBackup({ directory: bucket.url, filter: { tags: ['text:b'] }, purgeNow: true });
