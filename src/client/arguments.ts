@@ -24,7 +24,8 @@ export function checkOptions(options: unknown, kinds: Readonly<Record<string, Ki
 function rejectContainer(options: object, field: string): void {
   if (options instanceof Promise) throw invalidArgument(`${field}: is a Promise; await it first`);
   if (Symbol.iterator in options) throw invalidArgument(`${field}: must be a plain object, not an array or collection`);
-  if (isSignal(options)) warnOnce(`${field}: an AbortSignal is ignored here; pass { signal }`);
+  if (isSignal(options))
+    warnOnce('FLOTILLA_IGNORED_OPTION', `${field}: an AbortSignal is ignored here; pass { signal }`);
 }
 
 /** Returns the entry of `words` that matches `value`, ignoring case, or throws INVALID_ARGUMENT. */

@@ -81,7 +81,8 @@ const checkClientOptions = optionsCheck<ClientOptions>(
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
 export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
   checkClientOptions(options);
-  if (options.apiKey !== undefined && options.token !== undefined) warnOnce('apiKey is ignored because token is set');
+  if (options.apiKey !== undefined && options.token !== undefined)
+    warnOnce('FLOTILLA_IGNORED_OPTION', 'apiKey is ignored because token is set');
   const url = urlOf(options);
   const { hosts = url?.hosts ?? 'localhost', discover = url?.discover ?? true } = options;
   const { stream = url?.stream ?? DEFAULT_STREAM, followLeader = true } = options;

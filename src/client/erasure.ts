@@ -223,6 +223,7 @@ export async function erase(
   if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
   if (backup?.holdsOlderEvents)
     warnOnce(
+      'FLOTILLA_UNERASED_BACKUP',
       `the backup may hold older events of stream "${context.stream}", which an erasure cannot search; also run ` +
         `"flotilla erase --backup ${backup.url} --stream ${context.stream}" with the same selector`,
     );

@@ -21,6 +21,6 @@ export function permissionsOf(grants: readonly Grant[], holder: 'token' | 'accou
   if (Array.isArray(grants)) for (const [at, grant] of grants.entries()) checkSpelling(grant, `permissions[${at}]`);
   const permissions = grantsFrom(grants, wasReturned);
   const warning = emptyListWarning(grants, holder, wasReturned);
-  if (warning !== undefined) warnOnce(warning);
+  if (warning !== undefined) warnOnce('FLOTILLA_EMPTY_PERMISSION', warning);
   return permissions;
 }

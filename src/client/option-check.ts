@@ -72,7 +72,7 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
     const advice = intended === undefined ? `valid keys: ${names.join(', ')}` : `did you mean "${intended}"?`;
     if (isRefused) throw invalidArgument(`${field}: the key ${JSON.stringify(key)} is not supported here; ${advice}`);
     unknown.isReported = true;
-    warnOnce(`${field}: the key ${JSON.stringify(key)} is ignored; ${advice}`);
+    warnOnce('FLOTILLA_IGNORED_OPTION', `${field}: the key ${JSON.stringify(key)} is ignored; ${advice}`);
   }
 
   return (options, field = 'options', stream?: string) => {

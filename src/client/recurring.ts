@@ -168,6 +168,7 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
 function warnIfZoneWasReset({ stream, name }: proto.GetRecurringRequest, previous: string): void {
   if (previous === '' || /^(etc\/)?(utc|gmt)$/i.test(previous)) return;
   warnOnce(
+    'FLOTILLA_TIME_ZONE_RESET',
     `the time zone of the schedule "${name}" in stream ${stream} changed from ${previous} to UTC; ` +
       'to restore it, set the schedule again with its time zone',
   );

@@ -8,5 +8,5 @@ test('a warning for each of many tenants is limited, and hides no warning of ano
   assert.equal(tenants.filter((key) => emitted.add(key, 'FLOTILLA_ORDER_AMBIGUOUS')).length, 256);
   assert.equal(emitted.add('email', 'FLOTILLA_MISSING_TAGS'), true);
   assert.equal(emitted.add('email', 'FLOTILLA_MISSING_TAGS'), false);
-  assert.equal(emitted.add('without a code'), true);
+  assert.equal(emitted.add('email', 'FLOTILLA_ORDER_TAG'), true);
 });

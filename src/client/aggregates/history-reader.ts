@@ -152,7 +152,7 @@ export class HistoryReader<State> {
 
   /** Warns or rejects if the newest or the oldest events may be missing. */
   private checkCompleteness({ isConfirmed, firstCounter }: EventRead, reading: Reading): Promise<void> | undefined {
-    if (!isConfirmed && reading.consistency !== 'local') warnOnce(UNCONFIRMED);
+    if (!isConfirmed && reading.consistency !== 'local') warnOnce('FLOTILLA_UNCONFIRMED_READ', UNCONFIRMED);
     const { history } = this.fold;
     if (firstCounter === 1 || history === 'partial') return undefined;
     return checkRetention(this.context, firstCounter, history === 'complete', reading.signal);

@@ -112,13 +112,14 @@ export class Fold<State> {
   /** Warns if `evolve` has failed to return a state, and returns whether it did return one. */
   check(state: State): boolean {
     const isMissing = state instanceof Promise || (state === undefined && this.model.initial !== undefined);
-    if (isMissing) warnOnce(NO_STATE);
+    if (isMissing) warnOnce('FLOTILLA_MISSING_STATE', NO_STATE);
     return !isMissing;
   }
 }
 
 function warnOfSharing(instance: object): void {
   warnOnce(
+    'FLOTILLA_SHARED_STATE',
     `an aggregate's initial state contains an instance of ${instance.constructor?.name}, which all loads share, so ` +
       'they are wrong once evolve or decide has modified a class instance; pass the clone option, or ' +
       '{ clone: (state) => state } if the state is immutable',

@@ -28,7 +28,7 @@ export async function checkRetention(
   const problem = `retention has removed events from stream "${context.stream}", so an aggregate may be incomplete`;
   if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
   const advice = "pass { history: 'complete' } to fail instead, or { history: 'partial' } to accept this";
-  warnOnce(`${problem}; ${advice}`, `retention ${context.incarnation.first}`);
+  warnOnce('FLOTILLA_PARTIAL_AGGREGATE', `${problem}; ${advice}`, `retention ${context.incarnation.first}`);
 }
 
 async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {

@@ -51,7 +51,10 @@ export async function checkSameCommand(
     });
   }
   if (wouldChange || (isUntouched && decided.length === 0))
-    warnOnce(`a command was answered as a duplicate, but it seems that ${USED_ELSEWHERE}; ${ADVICE}`);
+    warnOnce(
+      'FLOTILLA_REUSED_KEY',
+      `a command was answered as a duplicate, but it seems that ${USED_ELSEWHERE}; ${ADVICE}`,
+    );
 }
 
 /** A tag that only one of the events has does not count, because releases add and remove tags. */

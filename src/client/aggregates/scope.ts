@@ -92,9 +92,17 @@ export class Scope {
       return;
     }
     if (!isFromTemplate && /\*|\/\{\w+\}(\/|$)/.test(of))
-      warnOnce(`aggregate ${of}: a string is a literal namespace; for a pattern, pass { glob }`, '*');
+      warnOnce(
+        'FLOTILLA_LITERAL_PATTERN',
+        `aggregate ${of}: a string is a literal namespace; for a pattern, pass { glob }`,
+        '*',
+      );
     if (of.endsWith('/'))
-      warnOnce(`aggregate ${of}: covers everything below this path; is an id missing? If not, omit the slash`, '/');
+      warnOnce(
+        'FLOTILLA_TRAILING_SLASH',
+        `aggregate ${of}: covers everything below this path; is an id missing? If not, omit the slash`,
+        '/',
+      );
     const root = of.endsWith('/') ? of.slice(0, -1) : of;
     this.namespace = root;
     if (!root.endsWith('/') && namespaceProblem(root) === undefined)

@@ -160,7 +160,7 @@ export class Snapshots<State> {
 
   private warn(outcome: string, error: unknown): void {
     const subject = `aggregate snapshot ${this.label} ${outcome}`;
-    warnOnce(`${subject}: ${messageOf(error)}`, subject);
+    warnOnce('FLOTILLA_SNAPSHOT_FAILED', `${subject}: ${messageOf(error)}`, subject);
   }
 }
 

@@ -16,7 +16,8 @@ export function urlOf(options: Options): ConnectionString | undefined {
   if (options.hosts !== undefined) {
     if (isConnectionString(text)) throw invalidArgument('url: cannot be combined with hosts; remove one of them');
     // Programs written for 0.3.0 may pass their whole configuration, in which `url` means something else.
-    if (text !== undefined) warnOnce('options: the key "url" is ignored, because hosts is set');
+    if (text !== undefined)
+      warnOnce('FLOTILLA_IGNORED_OPTION', 'options: the key "url" is ignored, because hosts is set');
     return undefined;
   }
   if (text === undefined)

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { escapeControls, invalidArgument, LIMITS } from '../../base/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, patternsOf } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
@@ -11,6 +11,7 @@ import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
+import { warn } from '../warnings.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { createGroup, warnOfUnusedKeys } from './group-creation.js';
@@ -316,9 +317,6 @@ function warnOfFirstFailure(group: string): (error: unknown, delivery: unknown, 
     warned.add(answer);
     const detail = error instanceof Error ? error.stack : inspect(error);
     const message = `a consumer in group ${group} failed to handle an event${CONSEQUENCES[answer]}`;
-    process.emitWarning(message, {
-      type: 'FlotillaWarning',
-      detail: escapeControls(`${detail}\nSet onFailure to be notified of every failure.`),
-    });
+    warn('FLOTILLA_HANDLER_FAILED', message, `${detail}\nSet onFailure to be notified of every failure.`);
   };
 }

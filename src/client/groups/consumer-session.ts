@@ -17,7 +17,7 @@ import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-in
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import type { Delivered, Nack } from './delivery.js';
 import { FailureDetector } from './failure-detector.js';
 import { infoOf } from './group-info.js';
@@ -441,7 +441,7 @@ function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): p
 }
 
 function warnOfFullGroup(group: string): void {
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_GROUP_FULL',
     `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
       'jobs; nothing is lost: retry or park those jobs',

@@ -3,7 +3,7 @@ import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 
 /** A worker either does not select an event's kind, or cannot read it or an event that its handler needs. */
 export type DeclineCause = 'unselected' | 'unreadable';
@@ -46,7 +46,7 @@ export class DeclineWarning {
         if (this.warned.has(cause)) continue;
         this.warned.add(cause);
         const problem = `consumer group ${group} has declined events, which block their ordering keys: ${reason}`;
-        warnWithCode('FLOTILLA_DECLINED_EVENTS', `${problem}; ${REMEDIES[cause]}`);
+        warnOnce('FLOTILLA_DECLINED_EVENTS', `${problem}; ${REMEDIES[cause]}`);
       }
       await pause(LIMITS.declinedCheckMs, [stop]);
     }

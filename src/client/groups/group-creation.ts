@@ -6,7 +6,7 @@ import { isActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { type GroupOptions, type OrderKey, orderRulesOf, settingsOf, startOf } from './group-options.js';
 
@@ -53,6 +53,7 @@ export async function createGroup(
     kinds?.checkOrder(name, orderRulesFromProto(group.settings.orderBy), patternsOf(group.settings.filter ?? {}));
   else if (info.order === 'namespace' && info.orderBy === undefined)
     warnOnce(
+      'FLOTILLA_ORDER_BY_NAMESPACE',
       `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +
         "call set({ order: 'entity' }) on it once every node runs 0.3.0, or pass order: 'namespace'",
     );
@@ -98,7 +99,7 @@ function warnOfMissed({ name, missed, missedGlobs }: GroupInfo, missedEvent: str
       : `it has missed ${missed} of ${excerpt(missedGlobs.join(', '))}: call replayMissed() on it to deliver ` +
         'them, or dropMissed() to do without them';
   const what = missedEvent === '' ? 'some events' : `event ${missedEvent}`;
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_MISSED_EVENTS',
     `the filter of consumer group ${name} grew after its position had passed ${what}, which it now matches; ${remedy}`,
     `${name} ${missed === 0 ? missedEvent : remedy}`,
@@ -113,6 +114,6 @@ export function warnOfUnusedKeys(group: proto.Group | undefined, { orderBy }: Pi
     const advice = orderAdviceFor(rule, filter);
     const key = JSON.stringify(rule.tag === undefined ? rule.namespace : rule);
     if (advice !== undefined)
-      warnWithCode('FLOTILLA_ORDER_KEY', `orderBy: ${key} of ${group.name} is taken literally; ${advice}`);
+      warnOnce('FLOTILLA_ORDER_KEY', `orderBy: ${key} of ${group.name} is taken literally; ${advice}`);
   }
 }

@@ -6,7 +6,7 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -85,10 +85,7 @@ export async function changeJobs(
   if ('ids' in selection) {
     if (selection.ids !== undefined || method === 'parkJobs') checkRestriction(selection.ids, 'ids');
     else
-      warnWithCode(
-        'FLOTILLA_EMPTY_SELECTION',
-        'ids: is undefined, so all jobs are retried; omit the key if you mean that',
-      );
+      warnOnce('FLOTILLA_EMPTY_SELECTION', 'ids: is undefined, so all jobs are retried; omit the key if you mean that');
   }
   for (const [at, id] of ids.entries()) parseEventId(id, `ids[${at}]`);
   const request = { stream: context.stream, name, ids: [...ids] };

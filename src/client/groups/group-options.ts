@@ -133,7 +133,8 @@ const FILTER = Object.keys(FILTER_KINDS) as (keyof FilterOptions)[];
 export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey[]): proto.GroupSettings {
   // The protocol reads 0 as an absent setting.
   for (const [name, value] of Object.entries(options))
-    if (value === 0 && name in SETTINGS) warnOnce(`${name}: 0 is ignored; the smallest value is 1`);
+    if (value === 0 && name in SETTINGS)
+      warnOnce('FLOTILLA_IGNORED_OPTION', `${name}: 0 is ignored; the smallest value is 1`);
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options) : undefined,
     ...orderOf(options, entityKeys),

@@ -9,7 +9,7 @@ import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -78,14 +78,18 @@ export async function unpark(
   for (const key of ['glob', ...Object.keys(options).filter((each) => UNSUPPORTED_TERM.test(each))]) {
     if (!(key in options) || Reflect.get(options, key) !== undefined) continue;
     if (method === 'dropParked') requireValue(undefined, key);
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_EMPTY_SELECTION',
       `${key}: is undefined, so it does not limit the replay; omit the key if you mean that`,
     );
   }
   if (options.glob !== undefined) orSingle(checkRestriction)(options.glob, 'glob');
   // A computed limit can reach 0. It cannot be refused, because released programs use it for "no limit".
-  if (options.limit === 0) warnOnce('limit: 0 selects all matching parked events; omit the limit if you mean that');
+  if (options.limit === 0)
+    warnOnce(
+      'FLOTILLA_EMPTY_SELECTION',
+      'limit: 0 selects all matching parked events; omit the limit if you mean that',
+    );
   const { dryRun = false, signal } = options;
   const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
   return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;

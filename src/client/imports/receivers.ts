@@ -4,7 +4,7 @@ import { compileStoredFilter, type Filter, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import type { ImportReceiver } from './import-types.js';
 
 interface Candidate extends ImportReceiver {
@@ -71,7 +71,7 @@ export function warnOfReceivers(importName: string, receivers: readonly ImportRe
     if (kind === 'hidden') return 'any matching consumer group or webhook that this account may not list';
     return `${kind === 'group' ? 'consumer group' : kind} "${name}"`;
   });
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_IMPORT_RECEIVERS',
     `the events of import "${importName}" will be delivered to ${names.join(', ')}; to avoid that, create them ` +
       "after the import with start: 'end', and if it is intended, pass onReceivers",

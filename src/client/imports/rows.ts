@@ -8,7 +8,7 @@ import type { Metadata } from '../metadata.js';
 import { withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { isJsonValue } from '../typed/stored-data.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
 import type { ImportRow, ImportSource } from './import-types.js';
 
@@ -109,7 +109,7 @@ function warnOfEmptyTime(name: string, cursor: string, stream: string): void {
   const message =
     `import "${name}": ${rowName(cursor)} has an empty time, so it gets the time of the import; ` +
     'check the name of the column, or omit the key if a row has no time';
-  warnWithCode('FLOTILLA_EMPTY_TIMES', message, `${stream} ${name}`);
+  warnOnce('FLOTILLA_EMPTY_TIMES', message, `${stream} ${name}`);
 }
 
 function warnIfRounded(data: unknown, cursor: string, stream: string): void {
@@ -118,7 +118,7 @@ function warnIfRounded(data: unknown, cursor: string, stream: string): void {
   const message =
     `${rowName(cursor)} has the number ${rounded}, which is too large to be exact, so the source may have ` +
     'rounded it; import large integers as strings';
-  warnWithCode('FLOTILLA_ROUNDED_NUMBERS', message, stream);
+  warnOnce('FLOTILLA_ROUNDED_NUMBERS', message, stream);
 }
 
 function inputsOf<Input>(row: ImportRow<unknown, Input>): readonly Input[] {

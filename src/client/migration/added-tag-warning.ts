@@ -5,7 +5,7 @@ import type { GroupInfo } from '../groups/group-info.js';
 import type { GroupOptions } from '../groups/group-options.js';
 import type { EventCatalog } from '../typed/event-catalog.js';
 import type { TagCheck } from '../typed/event-form.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { endIdOf, nameOfTag } from './stored-events.js';
 import { tagSelections } from './tag-selection.js';
@@ -30,7 +30,7 @@ export async function warnOfAddedTags(
     for (const { template } of kinds)
       for (const { name, addedThrough } of definitions.get(template.glob)?.tags ?? [])
         if (isAhead(addedThrough) && tags.some((tag) => nameOfTag(tag) === name))
-          warnWithCode(
+          warnOnce(
             'FLOTILLA_MISSING_TAGS',
             `the consumer group "${group.name}" selects by the tag "${name}", and so skips the ${template.text} ` +
               'events that got it from migrate(); select by template and test the data in the handler',

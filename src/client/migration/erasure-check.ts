@@ -9,7 +9,7 @@ import type { EventCatalog } from '../typed/event-catalog.js';
 import type { EventKind } from '../typed/event-kind.js';
 import { tracedParameter } from '../typed/tag-trace.js';
 import { tagOf } from '../typed/tag-values.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { derive, eventsAfter, forEachKind, nameOfTag, underivableTag } from './stored-events.js';
 import { TagCoverage } from './tag-coverage.js';
@@ -63,7 +63,7 @@ export async function requireErasable(
     });
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'PERMISSION_DENIED') throw error;
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_MISSING_TAGS',
       'an erasure selects by a derived tag, but the caller may not read, so it cannot check that all stored events ' +
         'have the tag; grant read, or run migrate() before erasing',
@@ -98,7 +98,7 @@ function warnIfUnderivable(context: ClientContext, kind: EventKind, event: Event
     const problem = underivableTag(kind, event, name);
     if (problem === undefined) continue;
     const key = `erasure ${context.incarnation.first} ${kind.template.glob} ${name}`;
-    warnWithCode('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}, or erase them by id`, key);
+    warnOnce('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}, or erase them by id`, key);
   }
 }
 

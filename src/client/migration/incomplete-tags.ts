@@ -1,6 +1,6 @@
 import type { ClientContext } from '../connection/retry-state.js';
 import { tagsIn } from '../read/tag-reads.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 
 /** An untyped erasure cannot derive tags, but the stream records which ones a migration has left incomplete. */
@@ -19,7 +19,7 @@ export async function warnOfIncompleteTags(
       const cause = pending
         ? 'migrate() has not finished adding it; run migrate(), and repeat the erasure'
         : 'migrate() has accepted invalid ones; repeat the erasure with the typed client, which checks them';
-      warnWithCode(
+      warnOnce(
         'FLOTILLA_MISSING_TAGS',
         `an erasure by the tag "${name}" may miss ${template} events of the stream "${context.stream}", ` +
           `because ${cause}`,

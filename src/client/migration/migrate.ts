@@ -182,7 +182,8 @@ export class Migration {
       if (accept.some(matches)) continue;
       // A release that is rolled back to must start, and its code cannot be changed to accept the problem.
       const survey = surveys.find(({ description }) => description.template === template);
-      if (survey?.standing === 'earlier') warnOnce(`a later release has run migrate(); ${message}`);
+      if (survey?.standing === 'earlier')
+        warnOnce('FLOTILLA_NEWER_MIGRATION', `a later release has run migrate(); ${message}`);
       else open.push(`${code}: ${message}`);
     }
     if (open.length === 0) return;

@@ -2,7 +2,7 @@ import { canonicalTags, compileQuery, matchesQuery } from '../../event/index.js'
 import type { ProjectionInfo } from '../projections/projection-info.js';
 import type { Event } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 
 /** Returns a function that warns if added tags make a projection select an event that it has already passed. */
 export function outdatedProjectionCheck(
@@ -19,7 +19,7 @@ export function outdatedProjectionCheck(
       if ((instance === undefined && id > checkpoint) || matchesQuery(query, { namespace, type, tags })) continue;
       if (!matchesQuery(query, { namespace, type, tags: canonicalTags([...tags, ...added]) })) continue;
       unwarned.delete(projection);
-      warnWithCode(
+      warnOnce(
         'FLOTILLA_MISSING_TAGS',
         `the projection "${name}" of the stream "${stream}" selects by a tag that migrate() adds to events that it ` +
           `may have passed, such as ${id}; rebuild it after the migration to include them`,

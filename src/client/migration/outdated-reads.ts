@@ -2,7 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { EventRead, TAG_READS } from '../read/event-read.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 
 const BY_CLIENT = new WeakMap<ClientContext, OutdatedReads>();
@@ -82,7 +82,7 @@ export class OutdatedReads {
       found += events.filter(({ id }) => id <= endId).length;
     });
     if (found <= count) return;
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_MISSING_TAGS',
       `migrate() added a tag to events of the stream "${context.stream}" after a read by that tag, so an append with ` +
         'expectNone and after may have missed them; let migrate() finish first, or use an aggregate, which restarts',

@@ -4,7 +4,7 @@ import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import type { ReadStarted } from '../read/read-options.js';
 import type { EventKind } from '../typed/event-kind.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { derivationsOf, hasNewUpcast } from './fingerprints.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { eventsAfter, missingTags, nameOfTag, sampleAfter, underivableTag } from './stored-events.js';
@@ -169,7 +169,7 @@ export class TagWatch {
       `derives, so selecting by it misses them; run migrate() on the stream "${context.stream}" to add it`;
     // A gap after a later migration is a new one, and needs another warning.
     const gap = tag?.pending === false ? tag.completeThrough : '';
-    warnWithCode('FLOTILLA_MISSING_TAGS', message, `${context.incarnation.first} ${kind.template.glob} ${name} ${gap}`);
+    warnOnce('FLOTILLA_MISSING_TAGS', message, `${context.incarnation.first} ${kind.template.glob} ${name} ${gap}`);
     return { kind: 'missing', message, stopsCommands };
   }
 
@@ -178,7 +178,7 @@ export class TagWatch {
     const problem = underivableTag(kind, event, name);
     if (problem === undefined) return;
     const key = `invalid ${context.incarnation.first} ${kind.template.glob} ${name}`;
-    warnWithCode('FLOTILLA_MISSING_TAGS', `selecting by a tag misses ${problem}`, key);
+    warnOnce('FLOTILLA_MISSING_TAGS', `selecting by a tag misses ${problem}`, key);
   }
 
   private isMissingFrom(event: Event): boolean {

@@ -30,6 +30,7 @@ export function checkTypedCopy(copy: Copy, field: string): void {
   const { template, metadata, outputChecksum } = copy;
   if (copy.hasMetadata === true && metadata && !(metadata instanceof Map) && Object.keys(metadata).length === 0)
     warnOnce(
+      'FLOTILLA_COPIED_METADATA',
       `the copy of a ${template} event has lost its metadata; convert the Map with Object.fromEntries() before you ` +
         'spread it or write its clone as JSON, or set metadata to undefined to drop it',
     );
@@ -40,6 +41,7 @@ export function checkTypedCopy(copy: Copy, field: string): void {
         'read and append the event with the untyped client',
     );
   warnOnce(
+    'FLOTILLA_COPIED_DATA',
     `values that are kept from the data of a ${template} event are transformed again by its schema; ` +
       "call event() with the schema's input instead of changing a copy",
   );

@@ -8,7 +8,7 @@ import type { Event } from '../read/event.js';
 import { traceBatch } from '../tracing/process-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
-import { warnWithCode } from '../warnings.js';
+import { warn, warnOnce } from '../warnings.js';
 import { ApplicationCalls } from './application-calls.js';
 import { BatchDecoder } from './batch-decoder.js';
 import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
@@ -238,7 +238,7 @@ export class Epoch<Out, Transaction> {
     const message =
       `the handler of projection "${name}" gets event ${other.id}, which only another release selects; ` +
       'rebuild the projection if it mishandles such events, and call setFilter() after a rollback';
-    warnWithCode('FLOTILLA_UNSELECTED_EVENTS', message, name);
+    warnOnce('FLOTILLA_UNSELECTED_EVENTS', message, name);
   }
 
   /** Traces a batch, reports it to the leader, and applies the time limits. */
@@ -249,8 +249,8 @@ export class Epoch<Out, Transaction> {
     const { runningBatches } = context.cluster.security;
     const firstId = sources[0]?.id ?? '';
     const what = `the batch of projection "${name}" that starts at event ${firstId}`;
-    const warn = (): void =>
-      process.emitWarning(`${what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`, 'FlotillaWarning');
+    const warnOfDelay = (): void =>
+      warn('FLOTILLA_SLOW_BATCH', `${what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`);
     const expire = (limitMs: number): void => {
       const error = new FlotillaError('DEADLINE_EXCEEDED', `${what} exceeded the batchTimeoutMs of ${limitMs}`);
       calls.end(error, Math.min(limitMs, LIMITS.projectionGraceMs));
@@ -258,7 +258,7 @@ export class Epoch<Out, Transaction> {
     return async (run) => {
       lease.batch = { firstId, events: sources.length, startedMs: performance.now() };
       runningBatches?.add(sources);
-      const timers = [setTimeout(warn, LIMITS.projectionSlowBatchMs)];
+      const timers = [setTimeout(warnOfDelay, LIMITS.projectionSlowBatchMs)];
       if (batchTimeoutMs !== undefined) timers.push(setTimeout(expire, batchTimeoutMs, batchTimeoutMs));
       const cancel = (): void => {
         runningBatches?.delete(sources);

@@ -11,6 +11,7 @@ import { abortable, onAbort, pause } from '../connection/signals.js';
 import { orderRulesOf } from '../groups/group-options.js';
 import type { Event } from '../read/event.js';
 import { outsideTrace } from '../tracing/process-span.js';
+import { warn } from '../warnings.js';
 import { callApplication } from './application-calls.js';
 import { ForeignCheckpoint } from './checkpoints.js';
 import { type Definition, Epoch, isUnknownEvent } from './epoch.js';
@@ -126,7 +127,7 @@ export class Instance<Out, Transaction> {
       const where = eventId === undefined ? '' : ` at event ${eventId}`;
       const what = isForOthers ? `waits${where} for a newer instance` : `failed${where} and will retry`;
       const message = `projection "${name}" ${what}: ${oneLine(textOf(cause))}`;
-      process.emitWarning(message, 'FlotillaWarning');
+      warn('FLOTILLA_PROJECTION_FAILED', message);
     }
     const delayMs = this.retries.failed(events);
     await this.standBy(isForOthers ? Number.POSITIVE_INFINITY : delayMs, eventId);

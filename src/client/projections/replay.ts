@@ -1,6 +1,6 @@
 import { compileNamespaces, patternsOf } from '../../event/index.js';
 import type { Event } from '../read/event.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import type { Status } from './projection-info.js';
 
 export function isReplaying({ details }: Status): boolean {
@@ -31,13 +31,13 @@ export function eventsToHandle({ details }: Status): (events: readonly Event[]) 
 export function warnOfMissedEvents(status: Status): void {
   const { name, details } = status;
   if (isReplaying(status) && details?.replay?.isAutomatic)
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_LATE_EVENTS',
       `projection "${name}" gets events of a new kind after later events of other entities; rebuild it if its ` +
         'handler depends on the order across entities',
     );
   if (details?.missedEvent && details.replay?.isWanted !== true)
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_MISSED_EVENTS',
       `the filter of projection "${name}" grew after its checkpoint had passed event ${details.missedEvent}, ` +
         'which it now matches; rebuild it to include such events in order, or call replayMissed() or dropMissed()',
@@ -47,7 +47,7 @@ export function warnOfMissedEvents(status: Status): void {
 /** A rebuild needs consent to leave out removed events, but a first run does not. */
 export function warnOfPartialHistory({ name, pending, details }: Status): void {
   if (pending !== 'create' || (details?.firstCounter ?? 1) <= 1) return;
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_PARTIAL_HISTORY',
     `the new projection "${name}" lacks any matching events that retention has removed; if it needs them, restore ` +
       'the stream with --no-retention and rebuild it. To start without this warning, ' +

@@ -4,7 +4,7 @@ import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEm
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { markReturned, wasReturned } from '../returned-lists.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 
 /**
  * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query
@@ -99,7 +99,7 @@ export function filterOf(options: FilterOptions): proto.Filter {
  */
 export function storedFilterOf(options: FilterOptions): proto.Filter {
   const filter = termsOf(options);
-  for (const problem of checkFilterToStore(filter)) warnOnce(problem);
+  for (const problem of checkFilterToStore(filter)) warnOnce('FLOTILLA_OUTDATED_FILTER', problem);
   return filter;
 }
 
@@ -114,7 +114,7 @@ function termsOf(options: FilterOptions): proto.Filter {
       { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
       { globs: 'glob', types: 'type' },
     );
-    if (warning !== undefined) warnWithCode('FLOTILLA_EMPTY_SELECTION', warning);
+    if (warning !== undefined) warnOnce('FLOTILLA_EMPTY_SELECTION', warning);
   }
   return filterToProto({
     globs,

@@ -37,7 +37,11 @@ function warnOfNamespace(option: string, pattern: string): void {
   // The key leaves out the components that are probably ids.
   const [root] = /^\/?[^/:]*/.exec(pattern) ?? [];
   const key = `${option} ${root} ${pattern.split('/').length}`;
-  warnOnce(`${option}: no defined event matches ${excerpt(pattern)}${hint}, ${ALWAYS_HOLDS}`, key);
+  warnOnce(
+    'FLOTILLA_UNKNOWN_NAMESPACE',
+    `${option}: no defined event matches ${excerpt(pattern)}${hint}, ${ALWAYS_HOLDS}`,
+    key,
+  );
 }
 
 function textsIn(value: unknown): string[] {

@@ -25,5 +25,8 @@ export function mayReturnName(derive: (event: never) => object, name: string): b
 }
 
 export function warnOfTag(name: string): void {
-  warnOnce(`tags: no definition derives the tag ${excerpt(name)}, so it may match nothing; is it misspelled?`);
+  warnOnce(
+    'FLOTILLA_UNKNOWN_TAG',
+    `tags: no definition derives the tag ${excerpt(name)}, so it may match nothing; is it misspelled?`,
+  );
 }

@@ -9,7 +9,7 @@ import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { mayReturnName } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
@@ -322,7 +322,7 @@ export class EventKind {
     if (current === undefined) return other ?? this.stored(input, field);
     const isNewer = Number(version) > this.versions.current;
     if (isNewer ? input.data !== undefined : other && !isDeepStrictEqual(other.output, current.output))
-      warnWithCode(
+      warnOnce(
         'FLOTILLA_COPIED_VERSION',
         `a ${this.template.text} event is stored as version ${this.versions.current}, but may be a draft of version ` +
           `${version}; create new events with event(), and append stored drafts as whole JSON ` +
@@ -368,6 +368,7 @@ export class EventKind {
       const stored = storedData(this.schema, input.data, storedTypeOf(input));
       if (!stored.isStable)
         warnOnce(
+          'FLOTILLA_UNSTABLE_SCHEMA',
           `the schema of ${this.template.text} gives a different value on each read; pass generated values in data`,
         );
       return stored;

@@ -2,7 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import { globsOfPatterns, mayLieBelow, type NamespacePatterns, type OrderRule, RuleIndex } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import type { Event } from '../read/event.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 
@@ -45,7 +45,7 @@ export class FollowedKinds {
       if (own?.tag !== undefined) this.byOrderTag.set(own.tag, kind);
       if (!kind.hasOrderBy && !isOverridden && parameters.length > 1) ambiguous.push(kind);
       const differs = (wanted: OrderRule | undefined, remedy: string): void =>
-        warnWithCode(
+        warnOnce(
           'FLOTILLA_ORDER_DIFFERS',
           `consumer group ${group} orders ${text} by ${describe(actual.ruleFor(text))}, but the orderBy of its ` +
             `definition is ${describe(wanted)}; ${remedy}`,
@@ -64,7 +64,7 @@ export class FollowedKinds {
     const problem = kind && this.tagProblemOf(kind, event);
     if (kind === undefined || problem === undefined) return;
     const message = `consumer group ${group} got a ${kind.template.text} event that ${problem}`;
-    warnWithCode('FLOTILLA_ORDER_TAG', `${message} (event ${event.id})`, message);
+    warnOnce('FLOTILLA_ORDER_TAG', `${message} (event ${event.id})`, message);
   }
 
   private tagProblemOf(kind: EventKind, event: Event): string | undefined {
@@ -94,7 +94,7 @@ function warnOfAmbiguity(group: string, [first, ...others]: readonly EventKind[]
   const { text, entity } = first.template;
   const more =
     others.length === 0 ? '' : `; this also applies to ${others.length} more, such as ${others[0]?.template.text}`;
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_ORDER_AMBIGUOUS',
     `consumer group ${group} runs all events of one ${entity} in turn, because ${text} has several parameters and no ` +
       `orderBy; set orderBy in its definition to '${entity}' to keep this order, or to ` +

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { EventInput } from '../produce/event-input.js';
 import type { Origin } from '../produce/typed-copy.js';
-import { warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { nameOf } from './derived-tags.js';
 import { DRAFTS, type OriginalDraft, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
 import { type TagValues, tagsOf } from './tag-values.js';
@@ -110,7 +110,7 @@ function replacedAmong(tags: readonly string[], all: readonly string[], derived:
 /** The message leaves out the value, which is often personal data. */
 function warnOfGuess({ template }: Kind, outcome: 'with' | 'without', [tag]: readonly string[]): void {
   if (tag === undefined) return;
-  warnWithCode(
+  warnOnce(
     'FLOTILLA_COPIED_TAGS',
     `a ${template.text} event is stored ${outcome} a "${nameOf(tag)}" tag that its data does not give, and that may ` +
       'come from a changed copy; create the event with event(), and pass the tags to keep in its options',

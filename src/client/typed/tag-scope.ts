@@ -5,7 +5,7 @@ import type { Model, NewEventsCheck } from '../aggregates/model.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { isNearParameter } from '../option-names.js';
-import { warnOnce, warnWithCode } from '../warnings.js';
+import { warnOnce } from '../warnings.js';
 import { nameOf } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
@@ -67,7 +67,7 @@ export class TagScope implements NewEventsCheck {
     const implicit = this.optional.filter(isGiven);
     if (implicit.length > 0) this.checkImplicit(implicit, given as object);
     for (const name of this.ambiguous.filter(isGiven))
-      warnWithCode(
+      warnOnce(
         'FLOTILLA_IGNORED_PARAMS',
         `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, although one was passed; ` +
           `to confirm that, add ${paramsText(implicit)} to its scope; ` +
@@ -102,7 +102,7 @@ export class TagScope implements NewEventsCheck {
     // Ignoring a missing tenant would decide a command on the events of all tenants.
     const missing = names.find((name) => Reflect.get(given, name) === undefined);
     if (missing !== undefined) throw invalidArgument(`params.${missing}: is undefined in ${aggregate}; ${advice}`);
-    warnWithCode(
+    warnOnce(
       'FLOTILLA_IMPLICIT_PARAMS',
       `${aggregate} over ${this.handled.kinds[0]?.template.text} covers only the ${listed} that was passed; ` +
         `this implicit narrowing is deprecated: ${advice}`,
@@ -113,7 +113,7 @@ export class TagScope implements NewEventsCheck {
   private warnOfNearMiss(name: string, given: object): void {
     for (const key of Object.keys(given))
       if (!this.keys.includes(key) && !this.handled.parameters.has(key) && isNearParameter(key, name))
-        warnWithCode(
+        warnOnce(
           'FLOTILLA_IGNORED_PARAMS',
           `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, because the key "${key}" is ` +
             `ignored; add params: [] to its scope to confirm that, or ${paramsText([name])} for a rule within one`,
@@ -167,7 +167,7 @@ export class TagScope implements NewEventsCheck {
       if (event.tags?.some((tag) => !checked.has(tag) && spellings.has(normalized(tag))))
         throw invalidArgument(`${problem}; the values differ in case or spacing, so normalize both in the same way`);
       if (!queries.some((query) => matchesQuery(query, event)))
-        warnOnce(`${problem}; pass the aggregate the values that the definition derives`);
+        warnOnce('FLOTILLA_UNCOVERED_EVENT', `${problem}; pass the aggregate the values that the definition derives`);
     }
   }
 }

@@ -22,7 +22,7 @@ export function globOf(events: Vocabulary, pattern: string, params: object = {})
     if (!events.parameters.has(name)) {
       const problem = `glob: no definition has the parameter ${component} of ${excerpt(pattern)}`;
       if (events.isStrict) throw invalidArgument(problem);
-      warnOnce(`${problem}, so it is matched literally`);
+      warnOnce('FLOTILLA_LITERAL_PATTERN', `${problem}, so it is matched literally`);
       return component;
     }
     if (!(name in params)) return '*';

@@ -1,0 +1,212 @@
+/**
+ * Every process warning, in alphabetical order. The texts are Markdown for docs/reference/warnings.md. A released code
+ * keeps its meaning, because programs recognize and disable warnings by it.
+ */
+export const WARNINGS = {
+  FLOTILLA_COPIED_DATA: {
+    cause:
+      'A changed copy of a typed event was appended, and its schema transforms data. Readers transform the copied ' +
+      'values a second time.',
+    remedy: 'Call `event()` with the input of the schema.',
+  },
+  FLOTILLA_COPIED_METADATA: {
+    cause:
+      'A copy of a typed event has `{}` as its metadata, although the original had entries. Spreading a `Map` or ' +
+      'writing it as JSON loses them.',
+    remedy: 'Convert the `Map` with `Object.fromEntries()`. To drop the metadata, set it to `undefined`.',
+  },
+  FLOTILLA_COPIED_TAGS: {
+    cause: 'An event has a tag that its data does not give.',
+    remedy: 'Create the event with `event()`.',
+  },
+  FLOTILLA_COPIED_VERSION: {
+    cause: 'An event may be a draft of another version.',
+    remedy: 'Create the event with `event()`.',
+  },
+  FLOTILLA_DECLINED_EVENTS: {
+    cause:
+      'Every connected worker has declined an event, which blocks its ordering key. A worker without `read` cannot ' +
+      'check the others, and always warns.',
+    remedy: 'Deploy newer workers, or see [Roll back](../guides/releases.md#roll-back).',
+  },
+  FLOTILLA_EMPTY_PERMISSION: {
+    cause:
+      'A permission has an empty list of streams, namespaces or consumer groups, and therefore covers all of them.',
+    remedy: 'If the list was computed, handle the empty case. To cover all, omit the list.',
+  },
+  FLOTILLA_EMPTY_SELECTION: {
+    cause: 'An option that limits a selection is an empty list, `undefined` or 0, and therefore limits nothing.',
+    remedy: 'If the value was computed, handle the empty case. To select everything, omit the key.',
+  },
+  FLOTILLA_EMPTY_TIMES: {
+    cause: 'An imported row has a key for its time but no value, so it gets the time of the import.',
+    remedy: 'Check the name of the column. If a row has no time, omit the key.',
+  },
+  FLOTILLA_GROUP_FULL: {
+    cause: 'Failed or postponed jobs have reached a [limit](consumer-groups.md#limits), so new events wait.',
+    remedy: 'Retry or park those jobs.',
+  },
+  FLOTILLA_HANDLER_FAILED: {
+    cause: 'The handler of a worker without `onFailure` threw an error. The `detail` of the warning has the stack.',
+    remedy: 'Fix the handler. Set `onFailure` to be notified of every failure.',
+  },
+  FLOTILLA_IGNORED_OPTION: {
+    cause:
+      'An option has no effect, because the call does not know it, another option overrides it, or its value is 0.',
+    remedy: 'Correct or remove the option.',
+  },
+  FLOTILLA_IGNORED_PARAMS: {
+    cause: 'An aggregate by tags was passed a parameter that does not narrow it.',
+    remedy: 'List the parameters that narrow it in `params`, which may be empty.',
+  },
+  FLOTILLA_IMPLICIT_PARAMS: {
+    cause: 'An aggregate by tags is narrowed by a parameter that its scope does not list.',
+    remedy: 'Add `params: []` for a rule across all values, or list the parameter for a rule within one.',
+  },
+  FLOTILLA_IMPORT_RECEIVERS: {
+    cause: 'Consumer groups or webhooks will receive the events of an import.',
+    remedy: "Create them after the import with `start: 'end'`. If they should receive the events, pass `onReceivers`.",
+  },
+  FLOTILLA_LATE_EVENTS: {
+    cause: 'A projection replays a new kind of event automatically, after later events of other entities.',
+    remedy: 'Rebuild it if the order across entities matters.',
+  },
+  FLOTILLA_LITERAL_PATTERN: {
+    cause: 'A wildcard or a `{parameter}` is in a place where it matches only itself.',
+    remedy: 'Use the form that the message names.',
+  },
+  FLOTILLA_MISSED_EVENTS: {
+    cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
+    remedy: 'Call `replayMissed()` to handle them, or `dropMissed()` to skip them.',
+  },
+  FLOTILLA_MISSING_STATE: {
+    cause: 'The `evolve` function of an aggregate returned `undefined` or a promise.',
+    remedy: 'Return the next state synchronously.',
+  },
+  FLOTILLA_MISSING_TAGS: {
+    cause: 'A selection by tag misses events that were stored without the tag.',
+    remedy: '[Run `migrate()`](../guides/changing-events.md#add-a-tag-to-stored-events), or follow the message.',
+  },
+  FLOTILLA_NEWER_MIGRATION: {
+    cause:
+      '`migrate()` found a problem but did not fail, because a later release of the application has already migrated ' +
+      'the stream.',
+    remedy:
+      'After a rollback, check that this release [can read the newer ' +
+      'events](../guides/releases.md#deploy-beside-old-instances).',
+  },
+  FLOTILLA_ORDER_AMBIGUOUS: {
+    cause:
+      'A template has several parameters and no `orderBy`, so its events are ordered by the first. If that is a ' +
+      'tenant, all of its jobs run in turn.',
+    remedy:
+      'Set `orderBy` in the definition. The first parameter keeps the order. A longer key lets events that share ' +
+      'only the first parameter overtake each other.',
+  },
+  FLOTILLA_ORDER_BY_NAMESPACE: {
+    cause:
+      'A typed consumer group is ordered by namespace, as before 0.3.0, so the events of one entity can overtake ' +
+      'each other.',
+    remedy: "Call `set({ order: 'entity' })`. To keep the order by namespace, pass `order: 'namespace'`.",
+  },
+  FLOTILLA_ORDER_DIFFERS: {
+    cause: 'Another release or a longer template overrides the `orderBy` of a definition.',
+    remedy:
+      "Call `set({ order: 'entity' })` or pass `applySettings: true`. For a longer template, give both the same " +
+      '`orderBy`.',
+  },
+  FLOTILLA_ORDER_KEY: {
+    cause:
+      'A key in the `orderBy` of a consumer group or webhook, such as `/orders/:id`, is taken literally. HTTP ' +
+      'responses report this in a `Warning` header.',
+    remedy: 'Use the [right form](../guides/consumer-groups.md#ordering).',
+  },
+  FLOTILLA_ORDER_TAG: {
+    cause:
+      'An event lacks the tag of its `orderBy`, has several, or has the order tag of another definition but no ' +
+      '`orderBy`.',
+    remedy: 'Derive exactly one tag, or return `undefined` for an optional one. In the last case, set `orderBy`.',
+  },
+  FLOTILLA_OUTDATED_FILTER: {
+    cause:
+      'A `where` term of a consumer group, channel or webhook is invalid in a read. It keeps the meaning that it had ' +
+      'in earlier releases.',
+    remedy: 'Correct the term as the message describes.',
+  },
+  FLOTILLA_PARTIAL_AGGREGATE: {
+    cause: 'Retention has removed events from the stream of an aggregate, so its state may be incomplete.',
+    remedy: "Pass `history: 'complete'` to fail instead, or `history: 'partial'` to accept it.",
+  },
+  FLOTILLA_PARTIAL_HISTORY: {
+    cause: 'A new projection starts after retention has removed events.',
+    remedy: "If it needs none of them, create it with `rebuild({ history: 'partial' })`.",
+  },
+  FLOTILLA_PROJECTION_FAILED: {
+    cause: 'A projection without `onError` failed and will retry.',
+    remedy: 'Fix the cause in the message. Set `onError` to report failures yourself.',
+  },
+  FLOTILLA_REUSED_KEY: {
+    cause: 'A command got the receipt of a command on other aggregates.',
+    remedy: 'Include the command and the entity in the idempotency key.',
+  },
+  FLOTILLA_ROUNDED_NUMBERS: {
+    cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
+    remedy: 'Import large integers as strings.',
+  },
+  FLOTILLA_SHARED_STATE: {
+    cause: 'The initial state of an aggregate contains a class instance, which all loads share.',
+    remedy: 'Pass `clone`. If the state is immutable, pass `clone: (state) => state`.',
+  },
+  FLOTILLA_SLOW_BATCH: {
+    cause: 'A batch of a projection has been running for a long time, and later events wait for it.',
+    remedy: 'Look for a lock or a call without a timeout in the handler. `batchTimeoutMs` limits the wait.',
+  },
+  FLOTILLA_SNAPSHOT_FAILED: {
+    cause: 'A snapshot of an aggregate could not be saved or used. The state is correct, but loads read more events.',
+    remedy: 'Fix the cause in the message.',
+  },
+  FLOTILLA_TIME_ZONE_RESET: {
+    cause: 'A recurring schedule had a time zone and was set again without one, so it now uses UTC.',
+    remedy: 'Set it again with `timeZone`.',
+  },
+  FLOTILLA_TRAILING_SLASH: {
+    cause:
+      'The namespace of an aggregate ends with a slash, as it does if an id is empty. The aggregate covers ' +
+      'everything below it.',
+    remedy: 'Check the id. To cover the whole subtree, omit the slash.',
+  },
+  FLOTILLA_UNCONFIRMED_READ: {
+    cause: 'An aggregate was read without a majority, so its newest events may be missing.',
+    remedy: "Restore the majority. If a stale state is acceptable, pass `consistency: 'local'`.",
+  },
+  FLOTILLA_UNCOVERED_EVENT: {
+    cause: 'A command appends an event that its aggregate by tags does not select.',
+    remedy: 'Pass the aggregate the values that the definition derives.',
+  },
+  FLOTILLA_UNERASED_BACKUP: {
+    cause:
+      'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
+      'search.',
+    remedy: 'Also run `flotilla erase --backup` with the same selector.',
+  },
+  FLOTILLA_UNKNOWN_NAMESPACE: {
+    cause:
+      'A condition of a typed append names a namespace that no definition matches, so no defined event can violate ' +
+      'it.',
+    remedy: 'Correct the namespace. For a condition on undefined events, use the untyped client.',
+  },
+  FLOTILLA_UNKNOWN_TAG: {
+    cause: 'A typed call selects by a tag that no definition derives.',
+    remedy: 'Check the name of the tag.',
+  },
+  FLOTILLA_UNSELECTED_EVENTS: {
+    cause: 'An untyped projection gets an event that only another release selects.',
+    remedy: 'Rebuild the projection if its handler mishandles such events. After a rollback, call `setFilter()`.',
+  },
+  FLOTILLA_UNSTABLE_SCHEMA: {
+    cause: 'A schema returned different values for the same stored data, so each read gives another result.',
+    remedy: 'Generate ids and times before the append, and pass them in `data`.',
+  },
+} as const satisfies Record<`FLOTILLA_${string}`, { readonly cause: string; readonly remedy: string }>;
+
+export type WarningCode = keyof typeof WARNINGS;
