@@ -1,11 +1,11 @@
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
 import { givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
-import { type ExportedEvent, exportedEventFromJson, parseRecord, valueText } from '../../src/wire/index.js';
+import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } from '../../src/wire/index.js';
 import { checkJsonLine } from '../events/lines.js';
 import { type Backslashes, backslashAdvice, backslashesIn, unescaped } from './backslashes.js';
 import { cellsOf } from './csv-cells.js';
 import type { Entry, InputOptions, RowReader } from './input.js';
-import { findColumn, missingColumnsText, requiredNames } from './map-rules.js';
+import { missingColumnsText, missingNames } from './map-rules.js';
 import type { Omissions } from './omissions.js';
 import { RowMapping } from './row-mapping.js';
 import { timeOf } from './times.js';
@@ -14,6 +14,8 @@ import { BadValue, isJson } from './values.js';
 const DUMP_HEADER = /^\{"stream":"[\w.-]+","incarnation":"[0-9a-f]{32}"\}\s*$/;
 const EXPORTED = /^\{"id":"\d{25}"/;
 const CACHED_MAPPINGS = 256;
+/** The length of a line's keys up to which its mapping is cached beside others. */
+const CACHED_KEYS_LENGTH = 16_384;
 
 /** A JSON object as the only cell of a CSV row. */
 export const QUOTED_OBJECT = /^"\{\s*"".*\}"\s*$/s;
@@ -74,13 +76,17 @@ export class JsonReader implements RowReader {
     const keys = JSON.stringify(columns);
     let mapping = this.mappings.get(keys);
     if (mapping === undefined) {
-      if (this.mappings.size === CACHED_MAPPINGS) this.mappings.clear();
+      if (this.mappings.size === CACHED_MAPPINGS || keys.length > CACHED_KEYS_LENGTH) this.mappings.clear();
       mapping = new RowMapping({ columns, delimiter: undefined }, this.options, this.omissions);
       this.mappings.set(keys, mapping);
     }
-    const cells = [...record].map(([key, value]) => {
+    let written: ReadonlyMap<string, string> | undefined;
+    const cells = columns.map((key) => {
+      const value = record.get(key);
       if (value === null || value === this.options.nullText) return null;
-      return typeof value === 'string' ? JSON.stringify(value) : (valueText(text, key) ?? null);
+      if (typeof value === 'string') return JSON.stringify(value);
+      written ??= memberTexts(text);
+      return written.get(key) ?? null;
     });
     return mapping.entryOf(cells, line);
   }
@@ -89,7 +95,10 @@ export class JsonReader implements RowReader {
   private checkKeys(sample: readonly string[]): void {
     const texts = sample.map((text) => this.jsonOf(text)).filter((text) => /^\s*\{/.test(text) && isJson(text));
     const rows = texts.filter((text) => !DUMP_HEADER.test(text)).map((text) => Object.keys(JSON.parse(text)));
-    const missing = requiredNames(this.options.rules).filter((name) => !rows.some((keys) => findColumn(keys, name)));
+    const { rules } = this.options;
+    const missing = missingNames(rules, []).filter((name) =>
+      rows.every((keys) => missingNames(rules, keys).includes(name)),
+    );
     if (rows.length === 0 || missing.length === 0) return;
     const advice = missing.includes('namespace') ? '' : `. If only later lines have it, write {${missing[0]}?}`;
     throw invalidArgument(`the start of the input ${missingColumnsText(missing, [...new Set(rows.flat())])}${advice}`);

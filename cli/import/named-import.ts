@@ -76,15 +76,16 @@ export class NamedImport implements ImportRun {
   }
 
   private changed({ line, events, flags }: FileCursor, how: string): FlotillaError {
+    const rest = 'use another --name with --from-line';
     const problem =
       flags === this.flags
-        ? `that part of the input ${how}; list the differences with --verify, and restore it`
-        : 'the mapping or other flags have changed and give different events; use the flags of the earlier run';
-    return new FlotillaError(
-      'CONDITION_FAILED',
-      `import "${this.name}" has stored ${events} events, up to line ${line}, but ${problem}. ` +
-        'To import only the later rows, use another --name with --from-line',
-    );
+        ? `that part of the input ${how}. If you deleted rows on purpose, as after an erasure, ${rest} ` +
+          `at the first new row: line ${line + 1} minus the number of deleted lines. ` +
+          'Otherwise, list the differences with --verify, and undo them'
+        : 'the mapping or other flags have changed and give different events; use the flags of the earlier run. ' +
+          `To import only the later rows, ${rest}`;
+    const stored = `import "${this.name}" has stored ${events} events, up to line ${line}`;
+    return new FlotillaError('CONDITION_FAILED', `${stored}, but ${problem}`);
   }
 }
 

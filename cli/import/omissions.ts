@@ -1,5 +1,5 @@
 import { systemEventsText } from '../events/system-globs.js';
-import { namesText } from './map-rules.js';
+import { mapFlag, namesText, placeholderFor } from './map-rules.js';
 
 /** JSON lines can have any number of different keys. */
 const LISTED_COLUMNS = 200;
@@ -18,10 +18,18 @@ const TEXTS = {
   deadLetters: (count: number) => `${count} events failed the stream's checks and are stored as dead letters`,
 };
 
+function adviceFor(dropped: readonly string[]): string {
+  const name = dropped.find((each) => /^[^{}"\p{Control}]+$/u.test(each));
+  if (name === undefined) return 'give it a name without braces, quotes or line breaks, and map it';
+  const start = /^id$/i.test(name) ? 'tag=source:' : `metadata.${name.replaceAll('=', '-')}=`;
+  return `add ${mapFlag(start + placeholderFor(name))}`;
+}
+
 /** Everything in the input that does not reach the stream. */
 export class Omissions {
   private readonly warn: (message: string) => void;
   private readonly columns = new Set<string>();
+  private readonly topics = new Set<string>();
   private readonly counts = new Map<string, number>();
   /** Whether any row had a value, for each mapped path into a JSON column. */
   private readonly paths = new Map<string, boolean>();
@@ -38,17 +46,21 @@ export class Omissions {
   dropColumns(names: readonly string[]): void {
     const added = names.filter((name) => !this.columns.has(name)).slice(0, LISTED_COLUMNS - this.columns.size);
     for (const name of added) this.columns.add(name);
-    const [first] = added;
-    if (first === undefined) return;
-    const rule = /^id$/i.test(first) ? `tag=source:{${first}}` : `metadata.${first}={${first}}`;
-    this.warn(`these columns are not mapped and are dropped: ${namesText(added)}; to keep one, add --map '${rule}'`);
+    if (added.length === 0) return;
+    this.warn(`these columns are not mapped and are dropped: ${namesText(added)}; to keep one, ${adviceFor(added)}`);
+  }
+
+  /** Warns unless an earlier warning had the same topic. Topics must not come from the rows, which are unlimited. */
+  warnOnce(topic: string, message: string): void {
+    if (!this.topics.has(topic)) this.warn(message);
+    this.topics.add(topic);
   }
 
   notePath(name: string, hasValue: boolean): void {
     if (!this.paths.get(name)) this.paths.set(name, hasValue);
   }
 
-  /** For when the input is read again. */
+  /** Resets the counts, so that reading the input again does not double them. */
   clearCounts(): void {
     this.counts.clear();
   }

@@ -10,10 +10,28 @@ import {
 } from '../../src/event/index.js';
 import { isJsonType } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
+import { objectWriter } from './data-object.js';
 import type { Entry, InputOptions } from './input.js';
-import { FIELDS, type Field, findColumn, isData, type MapRule, namesText, placeholdersOf } from './map-rules.js';
+import {
+  FIELDS,
+  type Field,
+  findColumn,
+  isData,
+  type MapRule,
+  namesText,
+  placeholdersOf,
+  resolvedRules,
+} from './map-rules.js';
 import type { Omissions } from './omissions.js';
-import { cellGetter, type Getter, jsonValueGetter, memberGetter, type RowShape, textGetter } from './templates.js';
+import {
+  cellGetter,
+  type Getter,
+  jsonValueGetter,
+  memberGetter,
+  namespaceGetter,
+  type RowShape,
+  textGetter,
+} from './templates.js';
 import { timeOf } from './times.js';
 import { BadValue, bytesOfBase64, checkedJson, entriesOf, isJson, listOf } from './values.js';
 
@@ -47,6 +65,7 @@ export class RowMapping {
   private readonly options: InputOptions;
   private readonly omissions: Omissions;
   private readonly steps: readonly Step[];
+  private readonly writeData: (members: readonly Cell[]) => string;
   /** Set if the rows have a `namespace`, and so are in the form of an export. */
   private readonly getId: Getter | undefined;
   /** Reported only once a row has an id that is not an event id. */
@@ -54,18 +73,21 @@ export class RowMapping {
 
   constructor(shape: RowShape, options: InputOptions, omissions: Omissions) {
     this.shape = shape;
-    this.options = options;
+    this.options = { ...options, rules: resolvedRules(options.rules, shape.columns) };
     this.omissions = omissions;
     const { columns } = shape;
     const isExport = findColumn(columns, 'namespace') !== undefined;
     this.getId = isExport ? cellGetter({ name: 'id', isOptional: true }, shape) : undefined;
-    const rules = [...defaultRules(columns, options.rules, isExport), ...options.rules];
+    const rules = [...defaultRules(columns, options.rules, isExport), ...this.options.rules];
+    for (const text of ambiguitiesOf(this.options.rules, columns)) omissions.warnOnce(text, text);
     // The content type decides how the data is checked, and a single key overrides the whole metadata.
     const rank = ({ field, key }: MapRule): number => (field === 'contentType' ? 0 : 1 + Number(key !== undefined));
     this.steps = rules
       .filter(({ parts }) => parts.length > 0)
       .sort((one, other) => rank(one) - rank(other))
       .map((rule) => this.watched(this.stepOf(rule)));
+    const members = this.steps.filter(({ set }) => set === undefined);
+    this.writeData = objectWriter(members.map(({ rule: { key = '', path = [key] } }) => path));
     const paths = placeholdersOf(rules).flatMap(({ name }) => findColumn(columns, name) ?? []);
     this.used = new Set(paths.map(({ column }) => column));
     const dropped = columns.filter((_, at) => !paths.some(({ column, keys }) => column === at && keys.length === 0));
@@ -85,11 +107,11 @@ export class RowMapping {
       metadata: undefined,
       occurredAt: undefined,
     };
-    let members = '';
+    const members: Cell[] = [];
     for (const { rule, get, set } of this.steps) {
       try {
         const text = get(cells);
-        if (set === undefined) members += `,${JSON.stringify(rule.key)}:${text}`;
+        if (set === undefined) members.push(text);
         else if (text !== null) set(event, text, cells);
         else if (rule.field === 'namespace') throw invalidArgument('is empty, but the namespace needs it');
         else if (rule.field === 'occurredAt') this.omissions.count('emptyTimes');
@@ -99,8 +121,8 @@ export class RowMapping {
       }
     }
     if (event.namespace === '') throw invalidArgument(`line ${firstLine}.namespace: is missing`);
-    if (members !== '') {
-      event.data = Buffer.from(`{${members.slice(1)}}`);
+    if (members.length > 0) {
+      event.data = Buffer.from(this.writeData(members));
       event.contentType ??= JSON_TYPE;
     }
     return { line, id: this.idOf(cells, line), event };
@@ -145,7 +167,7 @@ export class RowMapping {
     if (rule.field === 'data' && rule.key !== undefined)
       return { rule, get: memberGetter(rule, shape, options.decimal), set: undefined };
     const set = rule.field === 'data' ? this.dataSetter(rule) : setterOf(rule.field, rule.key, options);
-    const get = textGetter(rule, shape);
+    const get = rule.field === 'namespace' ? namespaceGetter(rule, shape, this.omissions) : textGetter(rule, shape);
     const isTimestamp = !options.rules.includes(rule) && placeholdersOf([rule])[0]?.name === 'timestamp';
     if (!isTimestamp) return { rule, get, set };
     // An exported CloudEvent has its own time in its metadata.
@@ -166,6 +188,17 @@ export class RowMapping {
       else if (isJsonType(event.contentType)) checkedJson(text);
     };
   }
+}
+
+/** Describes the rules that have a second plausible meaning. */
+function* ambiguitiesOf(rules: readonly MapRule[], columns: readonly string[]): Generator<string> {
+  for (const { field, key, path } of rules)
+    if (field === 'data' && path === undefined && key?.includes('.'))
+      yield `data.${key} sets the single key "${key}"; write data[${key.replaceAll('.', '][')}] for a nested object, ` +
+        `or data[${key}] to keep that key`;
+  for (const { name, isOptional } of placeholdersOf(rules))
+    if (isOptional && columns.includes(`${name}?`))
+      yield `{${name}?} reads the column "${name}"; write {${name}??} for the column "${name}?", or else {${name}}`;
 }
 
 function contentTypeOf(text: string): string | undefined {

@@ -1,7 +1,9 @@
 /** Compiles the template of a --map rule into a function of a row. */
+import { escapeParameter, excerpt } from '../../src/event/index.js';
 import { valueText } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
-import { findColumn, type MapRule, type Placeholder } from './map-rules.js';
+import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.js';
+import type { Omissions } from './omissions.js';
 import {
   booleanOf,
   checkedJson,
@@ -25,12 +27,17 @@ interface Source {
   readonly get: Getter;
 }
 
-function sourceOf({ name }: Placeholder, { columns, delimiter }: RowShape): Source {
+function sourceOf({ name, isOptional, type }: Placeholder, { columns, delimiter }: RowShape): Source {
   const { column = -1, keys = [] } = findColumn(columns, name) ?? {};
   if (keys.length === 0) return { isJson: delimiter === undefined, get: (cells) => cells[column] ?? null };
+  const valueIn = (json: string, key: string, at: number): string => {
+    const exists = (each: string): boolean => valueText(json, each) !== undefined;
+    const found = at < keys.length - 1 ? key : resolved({ name: key, isOptional, type }, exists).name;
+    return valueText(json, found) ?? 'null';
+  };
   const get: Getter = (cells) => {
     const text = delimiter === undefined ? textOfJson(cells[column]) : cells[column];
-    return text ? keys.reduce((json, key) => valueText(json, key) ?? 'null', checkedJson(text)) : null;
+    return text ? keys.reduce(valueIn, checkedJson(text)) : null;
   };
   return { isJson: true, get };
 }
@@ -46,12 +53,52 @@ export function textGetter({ field, key, parts }: MapRule, shape: RowShape): Get
   const isContent = field === 'data' || key !== undefined;
   const getters = parts.map((part): Getter => {
     if (typeof part === 'string') return () => part;
+    if (!isContent) return identifierGetter(part, shape);
     const get = cellGetter(part, shape);
     // An empty middle name must not drop the whole of "{first} {middle} {last}".
-    if (isContent) return parts.length === 1 ? get : (cells) => get(cells) ?? '';
-    if (shape.delimiter === undefined) return (cells) => get(cells) || null;
-    return (cells) => identifierOf(get(cells)?.trim() ?? '') || null;
+    return parts.length === 1 ? get : (cells) => get(cells) ?? '';
   });
+  return joined(getters);
+}
+
+function identifierGetter(placeholder: Placeholder, shape: RowShape): Getter {
+  const get = cellGetter(placeholder, shape);
+  if (shape.delimiter === undefined) return (cells) => get(cells) || null;
+  return (cells) => identifierOf(get(cells)?.trim() ?? '') || null;
+}
+
+/** Escapes each `{column:component}` as the typed client does, and warns if that would change a plain `{column}`. */
+export function namespaceGetter({ parts }: MapRule, shape: RowShape, omissions: Omissions): Getter {
+  const getters = parts.map((part, at): Getter => {
+    if (typeof part === 'string') return () => part;
+    const { name, type = parts.length === 1 ? 'path' : undefined } = part;
+    const get = identifierGetter(part, shape);
+    if (type === 'path') return get;
+    const before = parts[at - 1];
+    const followsSlash = typeof before === 'string' && before.endsWith('/');
+    return (cells) => {
+      const value = get(cells);
+      if (value === null) return null;
+      // A dot is escaped only at the start of a component.
+      const escaped = followsSlash || at === 0 ? escapeParameter(value) : escapeParameter(`_${value}`).slice(1);
+      if (type === 'component') return escaped;
+      // In "/t/acme{namespace}", the value supplies the separator, so it is a path.
+      if (escaped !== value && (followsSlash || !value.startsWith('/')))
+        omissions.warnOnce(`namespace ${name}`, unescapedText(name, value, escaped));
+      return value;
+    };
+  });
+  return joined(getters);
+}
+
+function unescapedText(name: string, value: string, escaped: string): string {
+  return (
+    `the namespace gets ${excerpt(value)} unchanged, but a typed client looks for this id under ${excerpt(escaped)}; ` +
+    `write {${name}:component} to escape such values, or {${name}:path} to keep them`
+  );
+}
+
+function joined(getters: readonly Getter[]): Getter {
   return (cells) => {
     let text = '';
     for (const get of getters) {

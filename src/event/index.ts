@@ -14,6 +14,7 @@ export * from './namespace-patterns.js';
 export * from './occurrence.js';
 export * from './order-advice.js';
 export * from './ordering.js';
+export * from './parameter-escaping.js';
 export * from './plain-size.js';
 export * from './query.js';
 export * from './query-input.js';

@@ -38,7 +38,7 @@ export {
   untimedEventToJson,
 } from './json/event-json.js';
 export { decodeHeader, decodePercent } from './json/header-text.js';
-export { elementTexts, repeatedKey, valueText } from './json/json-keys.js';
+export { elementTexts, memberTexts, repeatedKey, valueText } from './json/json-keys.js';
 export { queryItemsFromJson } from './json/query-json.js';
 export { jsonSyntaxProblem, redactedSyntaxProblem } from './json/syntax-problem.js';
 export { occurredAtFrom, occurrenceBoundFrom, occurrenceRangeFrom, scheduleFrom } from './json/time-input.js';

@@ -15,7 +15,7 @@ import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { DRAFTS, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
-import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
+import { escapeParameter, unescapeParameter } from '../../event/index.js';
 import { staleTagsOf } from './stale-tags.js';
 import {
   isSchema,

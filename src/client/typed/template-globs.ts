@@ -3,7 +3,7 @@ import { excerpt, literalGlob } from '../../event/index.js';
 import { warnOnce } from '../warnings.js';
 import { warnOfTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
-import { escapeParameter } from './parameter-escaping.js';
+import { escapeParameter } from '../../event/index.js';
 import { type TagValues, tagsOf } from './tag-values.js';
 
 /** The parameter names of a set of definitions, and whether using any other name is an error. */

@@ -42,8 +42,24 @@ export function valueText(json: string, key: string): string | undefined {
 
 /** Returns the source text of each element of a valid JSON array. */
 export function elementTexts(json: string): string[] {
+  return itemTexts(json, '[');
+}
+
+/** Returns the source text of each value of a valid JSON object, by key. If a key is repeated, the first one counts. */
+export function memberTexts(json: string): Map<string, string> {
+  const members = new Map<string, string>();
+  for (const member of itemTexts(json, '{')) {
+    const end = endOfString(member, 0) + 1;
+    const key: string = JSON.parse(member.slice(0, end));
+    if (!members.has(key)) members.set(key, member.slice(member.indexOf(':', end) + 1).trimStart());
+  }
+  return members;
+}
+
+/** Splits the content of an array or object at its own commas. */
+function itemTexts(json: string, opening: '[' | '{'): string[] {
   const elements: string[] = [];
-  let begin = json.indexOf('[') + 1;
+  let begin = json.indexOf(opening) + 1;
   for (let at = begin, depth = 1; depth > 0 && at < json.length; at++) {
     const character = json[at];
     if (character === '"') at = endOfString(json, at);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
-import { escapeParameter, unescapeParameter } from '../../../src/client/typed/parameter-escaping.js';
+import { escapeParameter, unescapeParameter } from '../../../src/event/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { fc } from '../../support/fast-check.js';
 import { idAt } from '../../support/ids.js';
