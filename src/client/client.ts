@@ -30,6 +30,7 @@ import {
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
 import type { GroupOptions } from './groups/group-options.js';
+import { RunningWorkers } from './groups/running-workers.js';
 import { deleteImport, importsOf } from './imports/import-calls.js';
 import type {
   ImportInfo,
@@ -115,7 +116,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const onConnected = (address: string): void => this.members.connected(address);
     this.context = Object.assign({}, context, {
       closing: this.closing.signal,
-      workers: new Set<Promise<void>>(),
+      workers: new RunningWorkers(),
       pool,
       onConnected,
     });
@@ -482,8 +483,14 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     for await (const namespaces of resumableRead(this.context, begin)) yield* namespaces;
   }
 
-  /** Ends reads with CANCELLED, stops workers, waits for pending appends to complete or time out, and disconnects. */
+  /**
+   * Stops workers and projections, whose running handlers can use the client meanwhile. Then ends reads with CANCELLED,
+   * waits for pending appends to complete or time out, and disconnects.
+   */
   async close(): Promise<void> {
+    // Workers stop first, because a handler may be waiting for a projection.
+    const working = this.context.workers?.stop();
+    if (working !== undefined) await working;
     const stopping = stopProjections(this.context);
     if (stopping !== undefined) await stopping;
     const checking = TagCoverage.finish(this.context);
@@ -491,7 +498,6 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     this.closing.abort();
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
     this.context.pool.leave(this.closing.signal);
-    await Promise.allSettled(this.context.workers ?? []);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

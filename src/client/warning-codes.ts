@@ -47,7 +47,7 @@ export const WARNINGS = {
     remedy: 'Retry or park those jobs.',
   },
   FLOTILLA_HANDLER_FAILED: {
-    cause: 'The handler of a worker without `onFailure` threw an error. The `detail` of the warning has the stack.',
+    cause: 'The handler of a worker without `onFailure` threw an error or timed out. The `detail` has the stack.',
     remedy: 'Fix the handler. Set `onFailure` to be notified of every failure.',
   },
   FLOTILLA_IGNORED_OPTION: {

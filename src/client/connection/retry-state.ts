@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
+import type { RunningWorkers } from '../groups/running-workers.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ConnectionPool } from './connection-pool.js';
@@ -33,7 +34,7 @@ export interface ClientContext {
   /** Aborted when the client is closed. */
   readonly closing: AbortSignal;
   /** @internal Running workers, which `close()` waits for. */
-  readonly workers?: Set<Promise<void>>;
+  readonly workers?: RunningWorkers;
   readonly onConnected: (address: string) => void;
 }
 

@@ -29,10 +29,9 @@ import {
   settingsOf,
   startOf,
 } from './group-options.js';
-import type { Job } from './job.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
-import { Worker, type WorkerOptions } from './worker.js';
+import { type FailureKind, Worker, type WorkerOptions } from './worker.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -48,7 +47,10 @@ export interface RunOptions<Out = Event, In = EventInput> {
   readonly stopTimeoutMs?: number | undefined;
   /** Identifies this consumer to operators, such as a host name. Up to 100 characters. */
   readonly consumerName?: string | undefined;
-  /** Called when the handler throws; an unsettled event is redelivered. By default, the first failure warns. */
+  /**
+   * Called when the handler throws or its acknowledgement fails; an unsettled event is redelivered. By default, the
+   * handler's first error and first timeout print a warning, and interruptions such as a leader change do not.
+   */
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
 
@@ -301,7 +303,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 }
 
-const CONSEQUENCES: Readonly<Record<Job['answer'], string>> = {
+const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted'>, string>> = {
+  timeout: ' within ackTimeoutMs, so it will be redelivered; raise ackTimeoutMs or call extend()',
   none: ', which will be redelivered',
   sent: ' whose delivery may already be settled; if it is not, the event will be redelivered',
   confirmed:
@@ -310,13 +313,13 @@ const CONSEQUENCES: Readonly<Record<Job['answer'], string>> = {
 };
 
 /** The default `onFailure`. Without a warning, parked events would be the only sign of a bug in a handler. */
-function warnOfFirstFailure(group: string): (error: unknown, delivery: unknown, answer: Job['answer']) => void {
-  const warned = new Set<Job['answer']>();
-  return (error, _, answer) => {
-    if (warned.has(answer)) return;
-    warned.add(answer);
+function warnOfFirstFailure(group: string): (error: unknown, delivery: unknown, kind: FailureKind) => void {
+  const warned = new Set<FailureKind>();
+  return (error, _, kind) => {
+    if (kind === 'interrupted' || warned.has(kind)) return;
+    warned.add(kind);
     const detail = error instanceof Error ? error.stack : inspect(error);
-    const message = `a consumer in group ${group} failed to handle an event${CONSEQUENCES[answer]}`;
+    const message = `a consumer in group ${group} failed to handle an event${CONSEQUENCES[kind]}`;
     warn('FLOTILLA_HANDLER_FAILED', message, `${detail}\nSet onFailure to be notified of every failure.`);
   };
 }

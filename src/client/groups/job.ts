@@ -16,6 +16,10 @@ export class Job implements DeliveryActions {
   isStartReported = false;
   /** The reason the lease ended, or undefined while it is held. */
   lost: FlotillaError | undefined = undefined;
+  /** Whether the acknowledgement timeout had passed when the handler settled the event or lost it. */
+  isOverdue = false;
+  /** Whether the last settlement failed because of the leader or the connection. */
+  hasLostLeader = false;
   /** The state of the handler's settlement. */
   answer: 'none' | 'sent' | 'confirmed' = 'none';
   private acknowledged: Promise<unknown> | undefined = undefined;
@@ -44,6 +48,7 @@ export class Job implements DeliveryActions {
   }
 
   lose(reason: FlotillaError): void {
+    if (this.isOpen) this.checkDue();
     this.lost ??= reason;
     this.controller?.abort(this.lost);
   }
@@ -65,7 +70,7 @@ export class Job implements DeliveryActions {
 
   /** Queues the automatic acknowledgement after a handler returns. The leader may defer its commit. */
   acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
-    this.answer = 'sent';
+    this.beginSettlement();
     return this.session.answer('handled', this.delivered.id);
   }
 
@@ -93,10 +98,20 @@ export class Job implements DeliveryActions {
     await this.session.extend(this.delivered.id);
   }
 
+  private checkDue(): void {
+    this.isOverdue = performance.now() >= this.dueMs;
+  }
+
+  private beginSettlement(): void {
+    this.answer = 'sent';
+    this.hasLostLeader = false;
+    this.checkDue();
+  }
+
   private settle<Result>(send: () => Promise<Result>, acknowledges: boolean): Promise<Result> {
     if (this.answer !== 'none') throw new FlotillaError('DELIVERY_EXPIRED', 'this delivery is already settled');
     if (this.lost !== undefined) throw this.lost;
-    this.answer = 'sent';
+    this.beginSettlement();
     const result = send().then(
       (value) => {
         this.answer = 'confirmed';
@@ -113,9 +128,10 @@ export class Job implements DeliveryActions {
 
   /** Handles a failed settlement. Another settlement may be sent, unless the outcome of this one is unknown. */
   rejected({ code, uncertain }: FlotillaError): void {
+    this.hasLostLeader = uncertain || code === 'NOT_LEADER' || code === 'NO_LEADER' || code === 'SHUTTING_DOWN';
     if (uncertain) return;
+    if (code === 'DELIVERY_EXPIRED') this.lose(leaseExpired());
     this.answer = 'none';
     this.acknowledged = undefined;
-    if (code === 'DELIVERY_EXPIRED') this.lose(leaseExpired());
   }
 }

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
 import { excerpt, type NamespaceFilter, shorten } from '../../event/index.js';
 import { type ClientContext, RetryState } from '../connection/retry-state.js';
 import { onAbort, pause } from '../connection/signals.js';
@@ -13,10 +13,15 @@ import { Delivery } from './delivery.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
 
+/**
+ * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted its lease.
+ * Otherwise the handler threw, and this is the state of the delivery's settlement.
+ */
+export type FailureKind = 'interrupted' | 'timeout' | Job['answer'];
+
 export interface WorkerOptions<Out, In> {
   readonly handler: (delivery: Delivery<Out, In>) => unknown;
-  /** `answer` is the state of the delivery's settlement at the time of the failure. */
-  readonly onFailure: (error: unknown, delivery: Delivery<Out, In>, answer: Job['answer']) => void;
+  readonly onFailure: (error: unknown, delivery: Delivery<Out, In>, kind: FailureKind) => void;
   readonly concurrency: number;
   readonly prefetch: number;
   readonly consumerName: string | undefined;
@@ -69,29 +74,22 @@ export class Worker<Out, In> {
   }
 
   /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
-  async run(): Promise<void> {
-    const { workers, closing } = this.group.context;
-    const ended = new AbortController();
-    // A handler may itself be awaiting `close()`, so by default `close()` waits only briefly for the worker.
-    const awaitedByClose =
-      this.options.stopTimeoutMs === undefined
-        ? aborted(closing, ended.signal).then(() => pause(LIMITS.workerCloseMs, [ended.signal]))
-        : aborted(ended.signal);
-    workers?.add(awaitedByClose);
-    try {
-      await this.work();
-    } finally {
-      ended.abort();
-      workers?.delete(awaitedByClose);
-    }
+  run(): Promise<void> {
+    const working = this.work();
+    this.group.context.workers?.add({
+      stop: () => this.stop(),
+      ended: working.catch(() => undefined),
+      hasStopTimeout: this.options.stopTimeoutMs !== undefined,
+    });
+    return working;
   }
 
   private async work(): Promise<void> {
-    const release = onAbort([this.group.context.closing, this.options.signal], () => this.stop());
+    const release = onAbort([this.options.signal], () => this.stop());
     const following = this.follow().catch((error: unknown) => {
       if (!this.stopping.signal.aborted) this.stop({ error });
     });
-    await aborted(this.stopping.signal);
+    await new Promise<void>((resolve) => onAbort([this.stopping.signal], resolve));
     release();
     await this.drain();
     this.jobs.abandon();
@@ -248,24 +246,30 @@ export class Worker<Out, In> {
       delivery.isSettled = true;
       return;
     }
+    const kind = this.kindOf(job, error);
     try {
-      this.options.onFailure(error, delivery, job.answer);
+      this.options.onFailure(error, delivery, kind);
     } catch (thrown) {
       this.stop({ error: thrown });
     }
     if (!job.isOpen) return;
     delivery.isSettled = true;
+    if (kind === 'interrupted') job.release();
     // If this fails, the event is redelivered anyway.
-    job.refuse({ error: describe(error) }).catch(() => undefined);
+    else job.refuse({ error: describe(error) }).catch(() => undefined);
+  }
+
+  private kindOf(job: Job, error: unknown): FailureKind {
+    // Libraries report an aborted signal with errors of any type. A bug shows again when the event is redelivered.
+    if (job.lost !== undefined) return job.isOverdue ? 'timeout' : 'interrupted';
+    if (job.hasLostLeader) return 'interrupted';
+    return this.group.context.closing.aborted && isCancellation(error) ? 'interrupted' : job.answer;
   }
 }
 
-async function aborted(...signals: AbortSignal[]): Promise<void> {
-  let release = (): void => undefined;
-  await new Promise<void>((resolve) => {
-    release = onAbort(signals, resolve);
-  });
-  release();
+function isCancellation(error: unknown, causesLeft = 3): boolean {
+  if (error instanceof FlotillaError && error.code === 'CANCELLED') return true;
+  return error instanceof Error && causesLeft > 0 && isCancellation(error.cause, causesLeft - 1);
 }
 
 /**
