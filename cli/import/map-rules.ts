@@ -120,7 +120,7 @@ export function placeholdersOf(rules: readonly MapRule[]): Placeholder[] {
 }
 
 /** The columns that the input must have. */
-export function requiredNames(rules: readonly MapRule[]): string[] {
+function requiredNames(rules: readonly MapRule[]): string[] {
   const names = placeholdersOf(rules).flatMap(({ name, isOptional }) => (isOptional ? [] : name));
   return [...new Set(rules.some(({ field }) => field === 'namespace') ? names : ['namespace', ...names])];
 }

@@ -3,7 +3,7 @@ import { type FlotillaError, invalidArgument } from '../../src/base/index.js';
 import { type Backslashes, backslashesIn } from './backslashes.js';
 import { cellsOf, type Dialect } from './csv-cells.js';
 import type { InputOptions } from './input.js';
-import { findColumn, missingColumnsText, requiredNames } from './map-rules.js';
+import { missingColumnsText, missingNames } from './map-rules.js';
 import { withoutReturn } from './text-lines.js';
 
 /** The header must be among this many lines. */
@@ -22,8 +22,8 @@ export interface Header extends Dialect {
 
 /** Returns the first line that has all required columns, or else the closest one. */
 export function headerOf(lines: readonly string[], options: InputOptions): Header | undefined {
-  const required = requiredNames(options.rules);
-  const missingIn = (columns: readonly string[]): string[] => required.filter((name) => !findColumn(columns, name));
+  const required = missingNames(options.rules, []);
+  const missingIn = (columns: readonly string[]): string[] => missingNames(options.rules, columns);
   const candidates = candidatesIn(lines.slice(0, HEADER_LINES), options);
   const { columns } = options;
   if (columns !== undefined) {

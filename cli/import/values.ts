@@ -1,6 +1,6 @@
 /** Converts the text of a cell. Numbers stay text throughout, so they keep all their digits. */
 import { excerpt } from '../../src/event/index.js';
-import { elementTexts, valueText } from '../../src/wire/index.js';
+import { elementTexts, memberTexts } from '../../src/wire/index.js';
 
 /** A value that cannot be converted. The mapping adds its line and column. */
 export class BadValue extends Error {
@@ -100,9 +100,10 @@ export function entriesOf(text: string): [string, string][] {
   if (text === 'null') return [];
   if (!text.startsWith('{') || !isJson(text))
     throw new BadValue(text, 'is not a JSON object; for a single value, use --map metadata.KEY=...');
+  const written = memberTexts(text);
   return Object.entries(JSON.parse(text))
     .filter(([, value]) => value !== null)
-    .map(([key, value]) => [key, typeof value === 'string' ? value : String(valueText(text, key))]);
+    .map(([key, value]) => [key, typeof value === 'string' ? value : String(written.get(key))]);
 }
 
 export function bytesOfBase64(text: string): Uint8Array {
