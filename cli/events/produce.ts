@@ -13,7 +13,7 @@ import { newEventFromJson, queryItemsFromJson } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
-import { EXIT, note, Output } from '../io/output.js';
+import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineAppender } from './line-appender.js';
@@ -198,11 +198,22 @@ class ProduceRun {
       check.take(data, field);
       return { namespace, parentId, data, ...fields };
     };
+    let hasWarned = false;
+    const ofJson = (line: Uint8Array, field: string): EventInput | undefined => {
+      const text = jsonText(line, field);
+      if (text === undefined) return undefined;
+      const event = eventOf(text, field, this.job);
+      if (!hasWarned && event.occurredAt === undefined && text.includes('"timestamp"') && JSON.parse(text).timestamp) {
+        hasWarned = true;
+        warn(`${field}: the timestamp is dropped; to keep such times, rename the key to occurredAt`);
+      }
+      return event;
+    };
     const input = textUntil(this.stop.signal, standardInput());
     const events =
       source === 'lines'
         ? readLines(linesOf(input, LIMITS.eventDataBytesMax), ofLine)
-        : readLines(linesOf(input, JSON_LINE_BYTES), (line, field) => eventOf(line, field, this.job));
+        : readLines(linesOf(input, JSON_LINE_BYTES), ofJson);
     for await (const lines of events) {
       for (const call of callsOf(lines)) {
         if (this.stop.signal.aborted) return;
@@ -238,10 +249,8 @@ class ProduceRun {
   }
 }
 
-/** Parses one line of JSON as an event. Returns undefined for a blank line. */
-function eventOf(line: Uint8Array, field: string, { namespace, fields }: ProduceJob): EventInput | undefined {
-  const text = jsonText(line, field);
-  if (text === undefined) return undefined;
+/** Parses one line of JSON as an event. */
+function eventOf(text: string, field: string, { namespace, fields }: ProduceJob): EventInput {
   const { parentId, ...event } = newEventFromJson(text, field, namespace, fields.contentType);
   const metadata = fields.metadata ? new Map([...fields.metadata, ...(event.metadata ?? [])]) : event.metadata;
   const { deliverAt, delayMs } = (event.deliverAt ?? event.delayMs) === undefined ? fields : event;

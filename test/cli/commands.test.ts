@@ -107,6 +107,17 @@ test('--stdin reads lines as raw bytes, and --ndjson reads JSON events', async (
   assert.match(second ?? '', /"namespace":"\/d",.*"dataBase64":"\/\/4="\}$/);
 });
 
+test('--ndjson warns once that it drops the timestamps of lines without occurredAt', async () => {
+  const produce = (line: object) =>
+    callCli(at('produce', '-n', '/t', '--ndjson'), { stdin: `${JSON.stringify(line)}\n`.repeat(2) });
+  const timestamp = '2024-03-01T00:00:00Z';
+  const { code, stderr } = await produce({ timestamp });
+  assert.equal(code, 0);
+  assert.match(stderr, /^warning: line 1: the timestamp is dropped.*occurredAt.*\n$/);
+  for (const line of [{ timestamp, occurredAt: timestamp }, { timestamp: null }, { data: { timestamp } }])
+    assert.equal((await produce(line)).stderr, '');
+});
+
 test('produce sends many lines in few batches and prints every id in order', async () => {
   const before = node.received.length;
   const result = await callCli(at('produce', '-n', '/many', '--stdin'), {
