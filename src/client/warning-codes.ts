@@ -67,6 +67,10 @@ export const WARNINGS = {
     cause: 'Consumer groups or webhooks will receive the events of an import.',
     remedy: "Create them after the import with `start: 'end'`. If they should receive the events, pass `onReceivers`.",
   },
+  FLOTILLA_INTERRUPTED_IMPORT: {
+    cause: 'A resumed import could not read its last row again, so it skips any further rows with that cursor.',
+    remedy: 'Run `verifyImport()`. To avoid the second read, yield all events of a cursor together, with `events`.',
+  },
   FLOTILLA_LATE_EVENTS: {
     cause: 'A projection replays a new kind of event automatically, after later events of other entities.',
     remedy: 'Rebuild it if the order across entities matters.',

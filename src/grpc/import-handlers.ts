@@ -6,11 +6,14 @@ import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 /** Implements proto/flotilla/v1/import_service.proto. */
 export function importHandlers({ imports }: Service): Handlers<typeof proto.ImportServiceDefinition> {
   return {
-    listImports: (request, { caller, signal }) => imports.list(caller, request, signal),
+    listImports: async (request, { caller, signal }) => {
+      const listed = await imports.list(caller, request, signal);
+      return { ...listed, imports: listed.imports.map((each) => ({ previousCursor: '', ...each })) };
+    },
     appendToImport: async (request: proto.AppendToImportRequest & Pick<BatchRequest, 'taken'>, { caller }) => {
-      const { events, packed, taken, ...step } = request;
+      const { events, packed, taken, previousCursor, ...step } = request;
       const content = events.length === 0 && (packed ?? taken) === undefined ? undefined : contentFromProto(request);
-      const receipt = await imports.append(caller, { content, ...step });
+      const receipt = await imports.append(caller, { content, ...step, ...(previousCursor && { previousCursor }) });
       return { receipt: receipt && receiptToProto(receipt) };
     },
     listImportRanges: (request, { caller, signal }) => imports.ranges(caller, request, signal),

@@ -161,7 +161,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
     target: 'stream',
     checked: 'name events packed',
     narrows: 'expected_revision',
-    stored: 'revision cursor start_checksum',
+    stored: 'revision cursor previous_cursor start_checksum',
     position: 'incarnation',
   },
   ListImportRangesRequest: { target: 'stream', checked: 'name', narrows: 'from_index' },

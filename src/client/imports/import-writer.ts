@@ -13,7 +13,7 @@ import { type Row, rowError, rowName } from './rows.js';
 /** Another run has changed the cursor. */
 export class Overtaken extends Error {}
 
-type Position = Pick<proto.NamedImport, 'cursor' | 'revision' | 'count' | 'startChecksum'>;
+type Position = Pick<proto.NamedImport, 'cursor' | 'previousCursor' | 'revision' | 'count' | 'startChecksum'>;
 
 /** The rejections that a single event can cause. */
 const ROW_CODES: ReadonlySet<string> = new Set([
@@ -48,6 +48,17 @@ export class ImportWriter<Cursor> {
     return { imported, total, cursor, dropped: this.dropped.toRecord(), receivers: [...this.named] };
   }
 
+  /** JSON text. Empty unless only the first row of the stored cursor is known to be imported. */
+  get previousCursor(): string {
+    return this.position?.previousCursor ?? '';
+  }
+
+  /** Records that the source has ended, so the stored cursor has no more rows. */
+  async finish(): Promise<void> {
+    if (!this.position?.previousCursor || this.options.dryRun === true) return;
+    await this.send(undefined, { ...this.position, previousCursor: '', revision: randomUUID() });
+  }
+
   /** Fetches the stored position. */
   async load(): Promise<void> {
     const { context, name } = this;
@@ -76,7 +87,7 @@ export class ImportWriter<Cursor> {
    */
   async store(rows: readonly Row[], previous?: Promise<void>): Promise<void> {
     const first = present(rows[0], 'a batch has rows');
-    const { cursor } = rows.at(-1) ?? first;
+    const { cursor, previousCursor = '' } = rows.at(-1) ?? first;
     const events: NewEvent[] = [];
     for (const row of rows) for (const event of row.events) events.push(event);
     const plain = events.length === 0 ? undefined : packBody(events);
@@ -85,7 +96,7 @@ export class ImportWriter<Cursor> {
     if (events.length === 0 && cursor === this.position?.cursor) return;
     await this.nameReceivers(events);
     const { count = 0, startChecksum = crc32(first.cursor) } = this.position ?? {};
-    const next = { cursor, revision: randomUUID(), count: count + events.length, startChecksum };
+    const next = { cursor, previousCursor, revision: randomUUID(), count: count + events.length, startChecksum };
     let firstId: EventId | undefined = { counter: counter(count + 1), actor: actorId(1) };
     try {
       if (this.options.dryRun !== true) firstId = await this.send(packed, next);
@@ -120,6 +131,7 @@ export class ImportWriter<Cursor> {
       expectedRevision: this.position?.revision ?? '',
       revision: next.revision,
       cursor: next.cursor,
+      previousCursor: next.previousCursor,
       startChecksum: next.startChecksum,
       events: [],
       packed,

@@ -12,7 +12,13 @@ export class RowBuffer {
   private openBytes = 0;
   private openEvents = 0;
   private lastCursor: string | undefined;
+  private previousCursor: string;
   private hasRepeatedCursor = false;
+
+  /** Takes JSON text, which is `null` for a new import. */
+  constructor(storedCursor: string) {
+    this.previousCursor = storedCursor;
+  }
 
   get hasClosedRows(): boolean {
     return this.closedRows > 0;
@@ -26,6 +32,7 @@ export class RowBuffer {
   begin(cursor: string): void {
     if (cursor !== this.lastCursor) this.close();
     else this.hasRepeatedCursor = true;
+    this.previousCursor = this.lastCursor ?? this.previousCursor;
     this.lastCursor = cursor;
   }
 
@@ -47,8 +54,12 @@ export class RowBuffer {
     this.openEvents = 0;
   }
 
+  /** Releases the last row of a source that pauses. The row records from where a later run can read its cursor again. */
   closeIfCursorsAreUnique(): void {
-    if (!this.hasRepeatedCursor) this.close();
+    const row = this.rows[this.closedRows];
+    if (this.hasRepeatedCursor || row === undefined) return;
+    if (!row.isWhole) this.rows[this.closedRows] = { previousCursor: this.previousCursor, ...row };
+    this.close();
   }
 
   discard(): void {

@@ -22,6 +22,10 @@ export interface ImportTarget<Input> {
 export interface Row extends Pick<ImportRow, 'label' | 'onStored'> {
   /** JSON text. */
   readonly cursor: string;
+  /** Set if the row is sent although more with its cursor may follow. See import_service.proto. */
+  readonly previousCursor?: string;
+  /** Whether the source gave all events of the cursor at once. */
+  readonly isWhole: boolean;
   readonly events: readonly NewEvent[];
   /** The approximate encoded size. */
   readonly bytes: number;
@@ -94,7 +98,7 @@ export function encodeRow<Input>(
       if (encoded[at] !== input && encoded[at]?.data !== input.data) findStrippedKeys(input, event, dropped);
     }
     const bytes = events.length === 0 ? EMPTY_ROW_BYTES : checkCallSize(events);
-    return { cursor, events, bytes, dropped, label, onStored };
+    return { cursor, isWhole: given.events !== undefined, events, bytes, dropped, label, onStored };
   } catch (error) {
     throw error instanceof FlotillaError ? rowError(error, { cursor, label }) : error;
   }

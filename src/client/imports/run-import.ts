@@ -1,12 +1,13 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, messageOf } from '../../base/index.js';
 import { clientClosed, onAbort, pause, throwIfAborted } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
+import { warnOnce } from '../warnings.js';
 import { CursorOrder } from './cursor-order.js';
-import type { ImportOptions, ImportReport, ImportSource } from './import-types.js';
+import type { ImportOptions, ImportReport, ImportRow, ImportSource } from './import-types.js';
 import { ImportWriter, Overtaken } from './import-writer.js';
 import { RowBuffer } from './row-buffer.js';
-import { checkImportName, checkSource, cursorOf, encodeRow, type ImportTarget, openSource } from './rows.js';
+import { checkImportName, checkSource, cursorOf, encodeRow, type ImportTarget, openSource, rowName } from './rows.js';
 
 const checkOptions = optionsCheck<ImportOptions>(
   { dryRun: 'boolean', onProgress: 'function', onReceivers: 'function', signal: 'signal' },
@@ -34,6 +35,7 @@ export async function runImport<Cursor, Input>(
     await writer.load();
     try {
       await new SourcePass(target, writer).run(source, options.signal);
+      await writer.finish();
       return writer.report;
     } catch (error) {
       if (!(error instanceof Overtaken)) throw error;
@@ -45,12 +47,13 @@ export async function runImport<Cursor, Input>(
 class SourcePass<Cursor, Input> {
   private readonly target: ImportTarget<Input>;
   private readonly writer: ImportWriter<Cursor>;
-  private readonly buffer = new RowBuffer();
+  private readonly buffer: RowBuffer;
   private readonly failed = new AbortController();
   /** The last batch, until it is stored. If it fails, the rejected promise stays, so that no later batch is sent. */
   private storing: Promise<void> | undefined;
   /** A source may use `event` for each of a row's events, so only the other forms are known to be whole. */
   private isLastRowWhole = false;
+  private isFirstRow = true;
   private isStopped = false;
   /** How long the source has been working on its next row. Undefined while none is requested. */
   private idleMs: number | undefined;
@@ -58,6 +61,7 @@ class SourcePass<Cursor, Input> {
   constructor(target: ImportTarget<Input>, writer: ImportWriter<Cursor>) {
     this.target = target;
     this.writer = writer;
+    this.buffer = new RowBuffer(JSON.stringify(writer.report.cursor ?? null));
   }
 
   async run(source: ImportSource<Cursor, Input>, signal: AbortSignal | undefined): Promise<void> {
@@ -87,16 +91,16 @@ class SourcePass<Cursor, Input> {
   private async read(source: ImportSource<Cursor, Input>): Promise<void> {
     const { buffer, writer } = this;
     const order = new CursorOrder(writer.report.cursor);
-    let isFirst = true;
     let bytes = 0;
-    for await (const given of await openSource(source, writer.report.cursor)) {
+    const rows = writer.previousCursor ? this.resume(source) : await openSource(source, writer.report.cursor);
+    for await (const given of rows) {
       if (this.isStopped) return;
       this.idleMs = undefined;
       const cursor = cursorOf(given);
       buffer.begin(cursor);
       const row = encodeRow(this.target, writer.name, given, cursor);
-      if (isFirst) writer.checkFirst(row);
-      isFirst = false;
+      if (this.isFirstRow) writer.checkFirst(row);
+      this.isFirstRow = false;
       const disorder = order.advance(given.cursor);
       if (disorder !== undefined) {
         // The unsent rows would move the cursor past this one.
@@ -117,6 +121,30 @@ class SourcePass<Cursor, Input> {
     }
     // A source that watches the signal may have returned in the middle of a cursor.
     if (!this.isStopped) buffer.close();
+  }
+
+  /**
+   * Yields the rows after the first one of the stored cursor, by reading from the previous cursor. If the source cannot
+   * repeat that row, as with a queue or an expired token, it continues after the stored cursor.
+   */
+  private async *resume(source: ImportSource<Cursor, Input>): AsyncGenerator<ImportRow<Cursor, Input>> {
+    const { name, previousCursor, report } = this.writer;
+    const stored = JSON.stringify(report.cursor);
+    try {
+      for await (const row of await openSource(source, JSON.parse(previousCursor) ?? undefined)) {
+        if (!this.isFirstRow) yield row;
+        else if (cursorOf(row) === stored) this.buffer.begin(stored);
+        else break;
+        this.isFirstRow = false;
+      }
+    } catch (error) {
+      if (!this.isFirstRow || this.isStopped) throw error;
+      const message =
+        `import "${name}" was interrupted at ${rowName(stored)}, which the source failed to repeat ` +
+        `(${messageOf(error)}); if more rows have that cursor, they are skipped, so run verifyImport()`;
+      warnOnce('FLOTILLA_INTERRUPTED_IMPORT', message);
+    }
+    if (this.isFirstRow && !this.isStopped) yield* await openSource(source, report.cursor);
   }
 
   private onTimer(): void {

@@ -6,6 +6,7 @@ import type { CommittedRecord, Decision, Proposed } from '../state-machine.js';
 /** See `NamedImport` in import_service.proto. */
 interface ImportPosition {
   readonly cursor: string;
+  readonly previousCursor?: string;
   readonly revision: string;
   readonly count: number;
   readonly startChecksum: number;

@@ -18,14 +18,18 @@ import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from './streams.js';
 
-type StepRequest = Omit<proto.AppendToImportRequest, 'events' | 'packed'>;
+/** Nodes omit an empty `previousCursor`, like those of 0.4.0, which do not know it. */
+type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };
+
+type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed'>>;
+type ImportList = Omit<proto.ListImportsResponse, 'imports'> & { imports: Relayed<proto.NamedImport>[] };
 
 /** The receiving node has validated the body. */
 type CheckedRequest = StepRequest & { readonly body: PackedBody | undefined };
 
 /** Appends the batches of named imports, and manages their cursors. */
 export class ImportUseCases {
-  readonly list: Call<proto.ListImportsRequest, proto.ListImportsResponse>;
+  readonly list: Call<proto.ListImportsRequest, ImportList>;
   /** Without content, only the cursor changes, and there is no receipt. */
   readonly append: Call<StepRequest & { readonly content: BatchContent | undefined }, Receipt | undefined>;
   readonly ranges: Call<proto.ListImportRangesRequest, proto.ListImportRangesResponse>;
@@ -52,16 +56,21 @@ export class ImportUseCases {
   }
 }
 
-function checkStep({ name, revision, expectedRevision, cursor }: StepRequest): void {
+function checkStep({ name, revision, expectedRevision, cursor, previousCursor }: StepRequest): void {
   checkProjectionName(name, 'name');
   if (!/^[A-Za-z0-9-]{1,64}$/.test(revision) || revision === expectedRevision)
     throw invalidArgument('revision: must be 1 to 64 letters, digits and hyphens, and new for each batch');
+  checkCursor(cursor, 'cursor');
+  if (previousCursor) checkCursor(previousCursor, 'previous_cursor');
+}
+
+function checkCursor(cursor: string, field: string): void {
   if (Buffer.byteLength(cursor) > LIMITS.importCursorBytes)
-    throw invalidArgument(`cursor: exceeds the limit of ${LIMITS.importCursorBytes} bytes`);
+    throw invalidArgument(`${field}: exceeds the limit of ${LIMITS.importCursorBytes} bytes`);
   try {
     JSON.parse(cursor);
   } catch {
-    throw invalidArgument('cursor: must be JSON text; put a string in double quotes');
+    throw invalidArgument(`${field}: must be JSON text; put a string in double quotes`);
   }
 }
 
@@ -94,7 +103,7 @@ function requireImport(context: StreamContext, name: string): NamedImport {
   throw new FlotillaError('NOT_FOUND', `name: the stream has no import "${name}"${limit}`);
 }
 
-function list(context: StreamContext, request: proto.ListImportsRequest): proto.ListImportsResponse {
+function list(context: StreamContext, request: proto.ListImportsRequest): ImportList {
   const { group, state } = context.stream;
   const selected = request.name === '' ? visibleImports(context) : [importToContinue(context, request.name) ?? []];
   const imports = selected
@@ -110,7 +119,7 @@ async function append(
   admission: AppendAdmission,
 ): Promise<Receipt | undefined> {
   const { stream, caller, scope } = context;
-  const { name, expectedRevision, revision, cursor, body } = request;
+  const { name, expectedRevision, revision, cursor, previousCursor, body } = request;
   admission.requireOpen();
   requireIncarnation(stream, request.incarnation);
   const isCurrent = (): boolean =>
@@ -122,7 +131,14 @@ async function append(
   // Admission compares the revisions again, so the step is only appended if it was derived from the latest one.
   const { count = 0, startChecksum = request.startChecksum } = (expectedRevision !== '' && known) || {};
   const events = body?.count ?? 0;
-  const position = { cursor, revision, count: count + events, startChecksum, scope: hashOf(scope) };
+  const position = {
+    cursor,
+    revision,
+    count: count + events,
+    startChecksum,
+    scope: hashOf(scope),
+    ...(previousCursor && { previousCursor }),
+  };
   const step = proposedImportStep({ name, events, position }, expectedRevision);
   const actor = caller.via ?? stream.group.self;
   if (body === undefined) return void (await stream.appendToImport(actor, step, NO_EVENTS));

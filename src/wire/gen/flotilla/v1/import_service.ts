@@ -15,6 +15,7 @@ export interface NamedImport {
   count: number;
   updatedMs: number;
   startChecksum: number;
+  previousCursor: string;
 }
 
 export interface ListImportsRequest {
@@ -38,6 +39,7 @@ export interface AppendToImportRequest {
   events: NewEvent[];
   packed: PackedBody | undefined;
   startChecksum: number;
+  previousCursor: string;
 }
 
 export interface AppendToImportResponse {
@@ -71,7 +73,7 @@ export interface DeleteImportResponse {
 }
 
 function createBaseNamedImport(): NamedImport {
-  return { name: "", cursor: "", revision: "", count: 0, updatedMs: 0, startChecksum: 0 };
+  return { name: "", cursor: "", revision: "", count: 0, updatedMs: 0, startChecksum: 0, previousCursor: "" };
 }
 
 export const NamedImport: MessageFns<NamedImport> = {
@@ -93,6 +95,9 @@ export const NamedImport: MessageFns<NamedImport> = {
     }
     if (message.startChecksum !== 0) {
       writer.uint32(48).uint32(message.startChecksum);
+    }
+    if (message.previousCursor !== "") {
+      writer.uint32(58).string(message.previousCursor);
     }
     return writer;
   },
@@ -156,6 +161,14 @@ export const NamedImport: MessageFns<NamedImport> = {
             }
 
             message.startChecksum = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.previousCursor = reader.string();
             continue;
           }
         }
@@ -307,6 +320,7 @@ function createBaseAppendToImportRequest(): AppendToImportRequest {
     events: [],
     packed: undefined,
     startChecksum: 0,
+    previousCursor: "",
   };
 }
 
@@ -338,6 +352,9 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
     }
     if (message.startChecksum !== 0) {
       writer.uint32(72).uint32(message.startChecksum);
+    }
+    if (message.previousCursor !== "") {
+      writer.uint32(82).string(message.previousCursor);
     }
     return writer;
   },
@@ -425,6 +442,14 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
             }
 
             message.startChecksum = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.previousCursor = reader.string();
             continue;
           }
         }
