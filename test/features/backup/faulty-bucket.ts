@@ -18,6 +18,7 @@ export class FaultyBucket {
   /** The changes that were reported as failed, and have yet to take effect. */
   private readonly late: (() => void)[] = [];
   private readonly originals: Objects = new Map();
+  private hasLost = false;
 
   constructor(context: TestContext, url: string, random: () => number) {
     this.url = url;
@@ -45,14 +46,21 @@ export class FaultyBucket {
     for (const change of this.late.splice(0)) change();
   }
 
-  /** Deletes or corrupts an object. The loss of a new one is harder to notice, so those are chosen more often. */
-  damage(): void {
-    const entry = [...this.objects].at(-1 - Math.floor(this.random() ** 3 * this.objects.size));
+  /** `age` is the share of objects that are newer than the chosen one. */
+  damage(kind: 'lose' | 'corrupt', age: number): void {
+    const entry = [...this.objects].at(-1 - Math.floor(age * this.objects.size));
     if (entry === undefined || this.originals.has(entry[0])) return;
     const [key, body] = entry;
+    this.trace.push(`${kind} ${key}`);
     this.originals.set(key, body);
-    if (this.happens(0.5, `lose ${key}`)) this.objects.delete(key);
-    else if (this.happens(1, `corrupt ${key}`)) this.objects.set(key, this.flipped(body));
+    this.hasLost ||= kind === 'lose';
+    if (kind === 'lose') this.objects.delete(key);
+    else this.objects.set(key, this.flipped(body));
+  }
+
+  /** If all uploads were lost, `doctor` fails until the operator deletes the mark of the new start. */
+  acknowledgeLoss(): void {
+    for (const key of this.hasLost ? this.objects.keys() : []) if (key.includes('/restart-')) this.objects.delete(key);
   }
 
   /** Puts back copies of the damaged objects, as `doctor` advises. */

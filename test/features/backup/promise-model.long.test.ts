@@ -1,10 +1,11 @@
 /**
- * Tests a node under random bucket faults. If `doctor` and `backups verify` report nothing, a restore has every event up
- * to the reported position, and none whose erasure was uploaded. Once the faults end, both report nothing, and the
+ * Tests a node under random bucket faults. If `doctor` and `backups verify` report nothing, a restore has every event
+ * up to the reported position, and none whose erasure was uploaded. Once the faults end, both report nothing, and the
  * position reaches the last event. A seed fixes the steps, but the requests that fail also depend on timing.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { HistoryWriter } from '../../../src/backup/bucket/history-writer.js';
 import { consecutive, FlotillaError, LIMITS, seededRandom } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import type { Store } from '../../../src/node/index.js';
@@ -20,7 +21,7 @@ import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { FaultyBucket } from './faulty-bucket.js';
-import { backupFindings, backupFixture } from './fixture.js';
+import { backupFindings, backupFixture, untilBackedUp } from './fixture.js';
 
 const STEPS = 60;
 const { BACKUP_SEED, BACKUP_SEEDS } = process.env;
@@ -72,8 +73,7 @@ class World {
     this.store = await this.fixture.open({ 'backup-interval': '20ms', 'backup-purge-delay': this.purgeDelay, ...key });
   }
 
-  async append(): Promise<void> {
-    const { name, events } = this.pick(this.live);
+  async append({ name, events } = this.pick(this.live)): Promise<void> {
     const receipt = await this.client.forStream(name).append([{ namespace: '/a' }, { namespace: '/a' }]);
     events.push(...receipt.ids().map((id) => ({ id })));
   }
@@ -99,7 +99,8 @@ class World {
   }
 
   damage(): void {
-    this.bucket.damage();
+    // The loss of a new object is harder to notice.
+    this.bucket.damage(this.pick(['lose', 'corrupt']), this.random() ** 3);
   }
 
   putBack(): void {
@@ -137,6 +138,7 @@ class World {
     let problems = '';
     const hasRecovered = async (): Promise<boolean> => {
       await momentBetween();
+      this.bucket.acknowledgeLoss();
       problems = await this.check();
       return problems === '' && this.live.every(isUploaded);
     };
@@ -195,11 +197,11 @@ class World {
     return name;
   }
 
-  private get live(): ModelStream[] {
+  get live(): ModelStream[] {
     return this.streams.filter(({ isDeleted }) => !isDeleted);
   }
 
-  private get client(): FlotillaClient {
+  get client(): FlotillaClient {
     return this.store?.client ?? assert.fail();
   }
 }
@@ -234,4 +236,30 @@ test('a backup that reports success can be restored, and it recovers when the fa
   for (const seed of consecutive(FIRST_SEED, SEEDS))
     await context.test(`BACKUP_SEED=${seed}`, async (own) => void all.push(await runSeed(own, seed)));
   if (BACKUP_SEED === undefined) assert.ok(all.some(({ silent, reported }) => silent > 1 && reported > 1));
+});
+
+/** No later delta reveals this loss, and an idle node does not list the bucket. */
+async function withLastUploadLost(context: TestContext): Promise<World> {
+  captureWarnings(context);
+  const world = new World(context, 1);
+  for (const step of ['restart', 'changeStreams', 'changeStreams'] as const) await world[step]();
+  await untilBackedUp(world.client);
+  await world.append(world.live[1]);
+  await untilBackedUp(world.client);
+  const rounds = context.mock.method(HistoryWriter.prototype, 'upload');
+  await until('the node is idle', () => rounds.mock.callCount() > 2);
+  world.bucket.damage('lose', 0);
+  return world;
+}
+
+test('the promise holds for a stream that is deleted after its last upload was lost', async (context) => {
+  const world = await withLastUploadLost(context);
+  await world.changeStreams();
+  await until('the backup reports nothing else', async () => (await world.check()) === '');
+});
+
+test('the model detects a planted bug: doctor does not compare the bucket with the positions', async (context) => {
+  const world = await withLastUploadLost(context);
+  context.mock.method(HistoryWriter.prototype, 'check', async () => undefined);
+  await assert.rejects(world.check(), /stream-1 lacks/);
 });
