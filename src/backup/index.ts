@@ -1,4 +1,4 @@
-/** The backup engine: the model that both formats share, and the histories that a continuous backup keeps in a bucket. */
+/** The backup engine: the model that both formats share, and the histories of a continuous backup. */
 
 export type { BackupSource, SourcePart } from './bucket/backup-source.js';
 export { type BackupWarning, ContinuousBackup } from './bucket/continuous-backup.js';
