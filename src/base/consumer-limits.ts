@@ -30,8 +30,8 @@ export const CONSUMER_LIMITS = {
   missedSearchMs: 5000,
   /** How long a projection's first commit searches for a reason not to replay new kinds of event automatically. */
   replayCheckMs: 2000,
-  /** How often a worker asks whether the events that it has declined are still waiting. */
-  declinedCheckMs: 1000,
+  /** How long an event that a worker or projection cannot handle may wait for a newer instance before a warning. */
+  takeoverWaitMs: 5000,
   consumerNameLength: 100,
   /** The jobs in one listing, and the ids in one request to retry or park. */
   listedJobs: 1000,

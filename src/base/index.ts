@@ -34,5 +34,7 @@ export * from './secret-file.js';
 export * from './secrets.js';
 export * from './time-zone.js';
 export * from './version-error.js';
+export type { WarningCode } from './warning-codes.js';
+export * from './process-warning.js';
 export * from './words.js';
 export * from './work.js';

@@ -1,5 +1,4 @@
-import { escapeControls, maskSecrets } from '../base/index.js';
-import type { WarningCode } from './warning-codes.js';
+import { processWarning, type WarningCode } from '../base/index.js';
 
 /** Limits the number of distinct warnings, because their text can contain names that the caller chose. */
 const WARNINGS_MAX = 256;
@@ -19,20 +18,12 @@ export class EmittedWarnings {
 
 const emitted = new EmittedWarnings();
 
-/** Emits a process warning. Node.js prints `detail` on the lines below it. */
+/** Emits a process warning. */
 export function warn(code: WarningCode, message: string, detail?: string): void {
-  process.emitWarning(printable(message), {
-    type: 'FlotillaWarning',
-    code,
-    ...(detail && { detail: printable(detail) }),
-  });
+  process.emitWarning(...processWarning(code, message, detail));
 }
 
 /** Emits a process warning, unless one with this code and key has been emitted before. */
 export function warnOnce(code: WarningCode, message: string, key = message): void {
   if (emitted.add(key, code)) warn(code, message);
-}
-
-function printable(text: string): string {
-  return escapeControls(maskSecrets(text));
 }

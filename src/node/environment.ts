@@ -1,3 +1,4 @@
+import type { WarningCode } from '../base/index.js';
 import { type Clock, systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import type { Logging } from '../telemetry/index.js';
@@ -15,7 +16,7 @@ export interface NodeEnvironment {
    */
   readonly storeRun?: string;
   /** Reports a warning that the user must see even if the log is off. */
-  readonly warn?: (message: string) => void;
+  readonly warn?: (code: WarningCode, message: string) => void;
   /** Replaces the network for calls to other nodes. */
   readonly channel?: ChannelSecurity;
   /** The pause between attempts to form the cluster. */

@@ -313,7 +313,7 @@ export class FlotillaNode implements NodeBackend {
     const { logging, environment } = this.parts;
     for (const { evidence } of await checkCopyAtStart(this.parts, member, isServing)) {
       logging.logger('node').warn({}, evidence);
-      environment.warn?.(evidence);
+      environment.warn?.('FLOTILLA_INHERITED_WEBHOOKS', evidence);
     }
   }
 

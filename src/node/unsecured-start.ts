@@ -68,6 +68,6 @@ export class UnsecuredStartGuard {
 
   private warn(message: string): void {
     this.parts.logging.logger('node').warn({ unsecured: true }, message);
-    this.parts.environment.warn?.(message);
+    this.parts.environment.warn?.('FLOTILLA_UNSECURED_STORE', message);
   }
 }

@@ -44,17 +44,19 @@ export async function checkSameCommand(
   const wouldChange = unchanged.some((load) => load.selectsAny(others));
   // A command that creates an entity may generate another id for each retry, and must still get the first receipt.
   const createsEntity = unchanged.some((load) => load.history.count === 0 && load.selectsAny(others));
-  if (isUntouched && wouldChange && !createsEntity && !hasSameData) {
+  if (!wouldChange || createsEntity) return;
+  if (isUntouched && !hasSameData) {
     const message = `${USED_ELSEWHERE}, by event ${receipt.id}; nothing was appended; ${ADVICE}`;
     throw Object.assign(new FlotillaError('SEQUENCE_REUSED', message, { reason: 'IDEMPOTENCY_KEY_REUSED' }), {
       receipt,
     });
   }
-  if (wouldChange || (isUntouched && decided.length === 0))
-    warnOnce(
-      'FLOTILLA_REUSED_KEY',
-      `a command was answered as a duplicate, but it seems that ${USED_ELSEWHERE}; ${ADVICE}`,
-    );
+  warnOnce(
+    'FLOTILLA_REUSED_KEY',
+    `a command got the receipt of event ${receipt.id}, which left one of its aggregates unchanged; unless it is ` +
+      `a retry, ${USED_ELSEWHERE}: ${ADVICE}`,
+    context.stream,
+  );
 }
 
 /** A tag that only one of the events has does not count, because releases add and remove tags. */

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
@@ -40,28 +40,32 @@ export class DeclineWarning {
     const { group, stop, unchecked } = this;
     this.isChecking = true;
     while (unchecked.size > 0 && !stop.aborted) {
+      // A new release extends the filter before its first worker has joined.
+      await pause(LIMITS.takeoverWaitMs, [stop]);
       const reasons = [...unchecked];
       unchecked.clear();
-      for (const [cause, reason] of (await this.areWaiting()) ? reasons : []) {
-        if (this.warned.has(cause)) continue;
+      const areWaiting = await this.areWaiting();
+      for (const [cause, reason] of reasons) {
+        if (areWaiting === undefined) unchecked.set(cause, reason);
+        if (!areWaiting || this.warned.has(cause)) continue;
         this.warned.add(cause);
         const problem = `consumer group ${group} has declined events, which block their ordering keys: ${reason}`;
         warnOnce('FLOTILLA_DECLINED_EVENTS', `${problem}; ${REMEDIES[cause]}`);
       }
-      await pause(LIMITS.declinedCheckMs, [stop]);
     }
     this.isChecking = false;
   }
 
-  private async areWaiting(): Promise<boolean> {
+  /** Undefined if the cluster did not answer. */
+  private async areWaiting(): Promise<boolean | undefined> {
     const { context, group: name, stop: signal } = this;
     const request = { stream: context.stream, name };
     try {
       const { group } = await callWithRetry(context, proto.GroupServiceDefinition, 'getGroup', request, { signal });
       return group?.declined !== 0;
-    } catch {
+    } catch (error) {
       // A worker need not have the permission to ask.
-      return !signal.aborted;
+      return toFlotillaError(error).code === 'PERMISSION_DENIED' ? true : undefined;
     }
   }
 }

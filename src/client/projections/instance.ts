@@ -11,7 +11,7 @@ import { abortable, onAbort, pause } from '../connection/signals.js';
 import { orderRulesOf } from '../groups/group-options.js';
 import type { Event } from '../read/event.js';
 import { outsideTrace } from '../tracing/process-span.js';
-import { warn } from '../warnings.js';
+import { warn, warnOnce } from '../warnings.js';
 import { callApplication } from './application-calls.js';
 import { ForeignCheckpoint } from './checkpoints.js';
 import { type Definition, Epoch, isUnknownEvent } from './epoch.js';
@@ -121,24 +121,29 @@ export class Instance<Out, Transaction> {
     const cause = causeOf(error);
     const events = (error instanceof CallbackFailure && this.epoch?.uncommitted) || [];
     const eventId = onlyIdIn(events);
-    const isForOthers = eventId !== undefined && isUnknownEvent(cause);
+    const isForOthers = events.length > 0 && isUnknownEvent(cause);
+    const text = oneLine(textOf(cause));
     if (onError !== undefined) await onError(cause, { eventId });
-    else {
+    else if (!isForOthers) {
       const where = eventId === undefined ? '' : ` at event ${eventId}`;
-      const what = isForOthers ? `waits${where} for a newer instance` : `failed${where} and will retry`;
-      const message = `projection "${name}" ${what}: ${oneLine(textOf(cause))}`;
-      warn('FLOTILLA_PROJECTION_FAILED', message);
+      warn('FLOTILLA_PROJECTION_FAILED', `projection "${name}" failed${where} and will retry: ${text}`);
     }
     const delayMs = this.retries.failed(events);
-    await this.standBy(isForOthers ? Number.POSITIVE_INFINITY : delayMs, eventId);
+    if (!isForOthers || eventId === undefined) return await this.standBy(delayMs, eventId);
+    const blocked = `projection "${name}" waits at event ${eventId} for a newer instance: ${text}`;
+    await this.standBy(Number.POSITIVE_INFINITY, eventId, onError === undefined ? blocked : undefined);
   }
 
-  /** Waits for the delay, or until an operator intervenes or another instance gets past the failed event. */
-  private async standBy(delayMs: number, eventId: string | undefined): Promise<void> {
+  /**
+   * Waits for the delay, or until an operator intervenes or another instance gets past the failed event. Emits the
+   * warning if no instance takes over.
+   */
+  private async standBy(delayMs: number, eventId: string | undefined, warning?: string): Promise<void> {
     const { context, name } = this.definition;
     const { signal } = this.stop;
     const selection = this.status && selectionOf(this.status);
     const pollMs = pollMsOf(this.leaseMs);
+    let vacantMs = 0;
     for (let leftMs = delayMs; ; leftMs -= pollMs) {
       await pause(Math.min(leftMs, pollMs), [signal]);
       if (leftMs <= pollMs || signal.aborted) return;
@@ -146,6 +151,8 @@ export class Instance<Out, Transaction> {
       const status = await getStatus(context, name, signal).catch(() => undefined);
       if (status === undefined || selectionOf(status) !== selection) return;
       if (eventId !== undefined && status.checkpoint >= eventId) return;
+      if (status.instance === '') vacantMs += pollMs;
+      if (warning !== undefined && vacantMs >= LIMITS.takeoverWaitMs) warnOnce('FLOTILLA_PROJECTION_BLOCKED', warning);
     }
   }
 

@@ -51,7 +51,7 @@ export class FollowedKinds {
             `definition is ${describe(wanted)}; ${remedy}`,
         );
       if (!actual.ordersLike(effective, text))
-        differs(effective, "another release has set that order: to replace it, call set({ order: 'entity' })");
+        differs(effective, "another release has set that order: if it was rolled back, call set({ order: 'entity' })");
       else if (kind.hasOrderBy && isOverridden)
         differs(own, 'the longer orderBy of another definition also covers it, so give both the same one');
     }
@@ -76,10 +76,11 @@ export class FollowedKinds {
         ? undefined
         : tags.map((tag) => this.byOrderTag.get(tag.slice(0, tag.indexOf(':') + 1))).find(Boolean);
       if (other === undefined) return undefined;
+      const entity = kind.template.entity ?? kind.template.text;
       return (
         `can run beside ${other.template.text} events with the same tag, because its definition has no orderBy; ` +
-        `set it to ${describe(ruleOf(other))}, or to '${kind.template.entity ?? kind.template.text}' ` +
-        'to keep this order'
+        `set it to '${entity}' to keep this order, or to ${describe(ruleOf(other))} if the events of one ${entity} ` +
+        'may run out of order'
       );
     }
     const { length } = tags.filter((tag) => tag.startsWith(prefix));

@@ -165,11 +165,11 @@ function observerOf({ config, logging, environment }: Parts): UploaderObserver {
     notice: (message) => logger.info({ url }, message),
     warning: (message) => {
       logger.warn({ url }, message);
-      environment.warn?.(`backup: ${message}`);
+      environment.warn?.('FLOTILLA_BACKUP_AT_RISK', `backup: ${message}`);
     },
     problem: (reason) => {
       logger.error({ url, reason }, 'the backup has a problem');
-      environment.warn?.(`backup: ${reason}`);
+      environment.warn?.('FLOTILLA_BACKUP_PROBLEM', `backup: ${reason}`);
     },
   };
 }

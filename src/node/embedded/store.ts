@@ -1,6 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, IN_PROCESS, invalidArgument, toFlotillaError } from '../../base/index.js';
+import {
+  FlotillaError,
+  IN_PROCESS,
+  invalidArgument,
+  toFlotillaError,
+  processWarning,
+  type WarningCode,
+} from '../../base/index.js';
 import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../rpc/index.js';
 import { localChannel } from '../../rpc/server.js';
 import { HOST, type NodeEnvironment } from '../environment.js';
@@ -35,7 +42,7 @@ const READY_WAIT_MS = 2000;
 
 const UNSET_BACKUP_URL =
   'backupUrl is undefined, perhaps because an environment variable is not set, so this store uploads no backup. ' +
-  'Pass a URL, or omit the key to run without a backup';
+  'Pass a URL, or leave out backupUrl to run without a backup';
 
 const BAD_PATH_CODES = ['EACCES', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'ENOENT', 'ENOTDIR', 'EPERM', 'EROFS'];
 
@@ -62,7 +69,8 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await volume.directory.close();
     throw invalidArgument(`${config.dataDirectory} belongs to a cluster with other members; set port`);
   };
-  const warn = (message: string): void => process.emitWarning(withOptionNames(message), 'FlotillaWarning');
+  const warn = (code: WarningCode, message: string): void =>
+    process.emitWarning(...processWarning(code, withOptionNames(message)));
   const embedded = { ...environment, warn, bindsPort, openVolume, storeRun: randomUUID() };
   const node = await GuestNode.start(config, embedded).catch((cause: unknown) => {
     const { code, message } = toFlotillaError(cause);
@@ -80,7 +88,8 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await node.released;
     throw node.failure;
   }
-  if (Object.hasOwn(options, 'backupUrl') && options.backupUrl === undefined) warn(UNSET_BACKUP_URL);
+  if (Object.hasOwn(options, 'backupUrl') && options.backupUrl === undefined)
+    warn('FLOTILLA_UNDEFINED_BACKUP_URL', UNSET_BACKUP_URL);
   return storeOf(node, bindsPort);
 }
 

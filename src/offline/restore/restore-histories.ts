@@ -8,7 +8,7 @@ import {
   type History,
   listHistories,
 } from '../../backup/index.js';
-import { CounterSet, invalidArgument, LIMITS } from '../../base/index.js';
+import { CounterSet, invalidArgument, LIMITS, processWarning } from '../../base/index.js';
 import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { type BackupSummary, extentOfRun } from '../backup/backup.js';
@@ -88,7 +88,7 @@ export function storeAt({ url, backupKey }: BackupLocation): ObjectStore {
   return openObjectStore(url, {
     key: backupKey === undefined ? undefined : readBackupKey(backupKey),
     retryForMs: LIMITS.backupOutageMs,
-    onWarning: (message) => process.emitWarning(message, { type: 'FlotillaWarning' }),
+    onWarning: (message) => process.emitWarning(...processWarning('FLOTILLA_BUCKET_PROBLEM', message)),
   });
 }
 

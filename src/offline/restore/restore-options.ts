@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, processWarning } from '../../base/index.js';
 import { isObjectUrl } from '../../objects/index.js';
 import type { RestoreSelection } from './restore-source.js';
 
@@ -23,7 +23,9 @@ export function checkRestoreOptions(selection: RestoreSelection, isPreview = fal
     if (KNOWN.has(key) || value === undefined || value === false || (isPreview && key === 'dryRun')) continue;
     const remedy = FLAGS.get(key);
     if (remedy !== undefined) throw invalidArgument(`${key}: is not an option of this call; ${remedy}`);
-    process.emitWarning(`options: the key ${JSON.stringify(key)} is ignored by a restore`, { type: 'FlotillaWarning' });
+    process.emitWarning(
+      ...processWarning('FLOTILLA_IGNORED_OPTION', `options: the key ${JSON.stringify(key)} is ignored by a restore`),
+    );
   }
   const { point } = selection;
   if (point !== undefined && point?.kind !== 'event' && Number.isNaN(Number(point?.utcMs)))

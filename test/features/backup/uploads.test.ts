@@ -58,7 +58,7 @@ test('an undefined URL causes one warning, and an omitted one causes none', asyn
   assert.equal(warnings.length, 0);
   await (await open({ dataDir: fixture.path('data'), actorId: FIRST_ACTOR, backupUrl: undefined })).close();
   assert.equal(warnings.length, 1);
-  assert.match(warnings[0], /^backupUrl is undefined.*environment variable.*omit the key/);
+  assert.match(warnings[0], /^backupUrl is undefined.*environment variable.*leave out backupUrl/);
 });
 
 test('the status and the metrics follow a backup to a directory', async (context) => {

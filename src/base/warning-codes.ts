@@ -3,6 +3,24 @@
  * keeps its meaning, because programs recognize and disable warnings by it.
  */
 export const WARNINGS = {
+  FLOTILLA_BACKUP_AT_RISK: {
+    cause:
+      'The continuous backup of an embedded store is in a state that may be unintended. For example, a store that ' +
+      'had a backup was opened without one.',
+    remedy: 'Follow the message, and [check the backup](../operations/backup.md#check-the-backup).',
+  },
+  FLOTILLA_BACKUP_PROBLEM: {
+    cause:
+      'An embedded store cannot keep its continuous backup complete, or it is a copy that uploads to the backup of ' +
+      'its original.',
+    remedy: 'Fix the cause in the message, and [check the backup](../operations/backup.md#check-the-backup).',
+  },
+  FLOTILLA_BUCKET_PROBLEM: {
+    cause:
+      'A restore or another call on a bucket is retrying a failed request, or has found that the bucket keeps ' +
+      'deleted objects as old versions.',
+    remedy: 'If the failure persists, check the endpoint. For old versions, add a lifecycle rule that expires them.',
+  },
   FLOTILLA_COPIED_DATA: {
     cause:
       'A changed copy of a typed event was appended, and its schema transforms data. Readers transform the copied ' +
@@ -16,17 +34,23 @@ export const WARNINGS = {
     remedy: 'Convert the `Map` with `Object.fromEntries()`. To drop the metadata, set it to `undefined`.',
   },
   FLOTILLA_COPIED_TAGS: {
-    cause: 'An event has a tag that its data does not give.',
-    remedy: 'Create the event with `event()`.',
+    cause:
+      'An appended event has a tag that its data does not give. You may have added it, or it may remain from [a copy ' +
+      'whose data was changed](../guides/typed-events.md#change-a-copy). The message states whether it was stored.',
+    remedy: 'Create the event with `event()`, and pass the tags to keep in its options.',
   },
   FLOTILLA_COPIED_VERSION: {
-    cause: 'An event may be a draft of another version.',
-    remedy: 'Create the event with `event()`.',
+    cause:
+      'An event was stored as the current version, but its metadata or data comes from another version, which would ' +
+      'be read differently.',
+    remedy:
+      'Create new events with `event()`. Append a stored draft as [its whole ' +
+      'JSON](../guides/typed-events.md#copy-events), or with the untyped client.',
   },
   FLOTILLA_DECLINED_EVENTS: {
     cause:
-      'Every connected worker has declined an event, which blocks its ordering key. A worker without `read` cannot ' +
-      'check the others, and always warns.',
+      'Every connected worker has declined an event, which blocks its ordering key, and no other took it within five ' +
+      'seconds. A worker without `read` cannot check the others, and always warns.',
     remedy: 'Deploy newer workers, or see [Roll back](../guides/releases.md#roll-back).',
   },
   FLOTILLA_EMPTY_PERMISSION: {
@@ -67,6 +91,12 @@ export const WARNINGS = {
     cause: 'Consumer groups or webhooks will receive the events of an import.',
     remedy: "Create them after the import with `start: 'end'`. If they should receive the events, pass `onReceivers`.",
   },
+  FLOTILLA_INHERITED_WEBHOOKS: {
+    cause: 'An embedded store runs on a copied data directory, and calls the webhooks of the original.',
+    remedy:
+      'For a copy, follow [Staging](../operations/staging.md). If it replaces the original, confirm that as the ' +
+      'message describes.',
+  },
   FLOTILLA_INTERRUPTED_IMPORT: {
     cause: 'A resumed import could not read its last row again, so it skips any further rows with that cursor.',
     remedy: 'Run `verifyImport()`. To avoid the second read, yield all events of a cursor together, with `events`.',
@@ -85,7 +115,7 @@ export const WARNINGS = {
   },
   FLOTILLA_MISSING_STATE: {
     cause: 'The `evolve` function of an aggregate returned `undefined` or a promise.',
-    remedy: 'Return the next state synchronously.',
+    remedy: 'Return the next state synchronously. For an entity without a state, return `null`.',
   },
   FLOTILLA_MISSING_TAGS: {
     cause: 'A selection by tag misses events that were stored without the tag.',
@@ -116,8 +146,8 @@ export const WARNINGS = {
   FLOTILLA_ORDER_DIFFERS: {
     cause: 'Another release or a longer template overrides the `orderBy` of a definition.',
     remedy:
-      "Call `set({ order: 'entity' })` or pass `applySettings: true`. For a longer template, give both the same " +
-      '`orderBy`.',
+      "During a deployment, do nothing. After a rollback, call `set({ order: 'entity' })` or pass `applySettings: " +
+      'true`. For a longer template, give both the same `orderBy`.',
   },
   FLOTILLA_ORDER_KEY: {
     cause:
@@ -145,13 +175,21 @@ export const WARNINGS = {
     cause: 'A new projection starts after retention has removed events.',
     remedy: "If it needs none of them, create it with `rebuild({ history: 'partial' })`.",
   },
+  FLOTILLA_PROJECTION_BLOCKED: {
+    cause:
+      'A projection without `onError` has reached an event that it has no definition for, and no other instance took ' +
+      'over within five seconds.',
+    remedy: 'Start an instance with the newer definitions, or see [Roll back](../guides/releases.md#roll-back).',
+  },
   FLOTILLA_PROJECTION_FAILED: {
     cause: 'A projection without `onError` failed and will retry.',
     remedy: 'Fix the cause in the message. Set `onError` to report failures yourself.',
   },
   FLOTILLA_REUSED_KEY: {
-    cause: 'A command got the receipt of a command on other aggregates.',
-    remedy: 'Include the command and the entity in the idempotency key.',
+    cause:
+      'A command was answered as a duplicate, but it would have changed an existing aggregate that the first command ' +
+      'with its idempotency key did not.',
+    remedy: 'Include the command and the entity in the keys of new requests. A retry must keep its key.',
   },
   FLOTILLA_ROUNDED_NUMBERS: {
     cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
@@ -187,6 +225,10 @@ export const WARNINGS = {
     cause: 'A command appends an event that its aggregate by tags does not select.',
     remedy: 'Pass the aggregate the values that the definition derives.',
   },
+  FLOTILLA_UNDEFINED_BACKUP_URL: {
+    cause: '`open()` was passed `backupUrl: undefined`, so the store uploads no backup.',
+    remedy: 'Pass a URL. To run without a backup, leave out `backupUrl`.',
+  },
   FLOTILLA_UNERASED_BACKUP: {
     cause:
       'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
@@ -202,6 +244,10 @@ export const WARNINGS = {
   FLOTILLA_UNKNOWN_TAG: {
     cause: 'A typed call selects by a tag that no definition derives.',
     remedy: 'Check the name of the tag.',
+  },
+  FLOTILLA_UNSECURED_STORE: {
+    cause: 'An embedded store has accounts or was secured before, but now serves a port without authentication.',
+    remedy: 'Pass `cluster-key` in `flags`. If this is intended, confirm it as the message describes.',
   },
   FLOTILLA_UNSELECTED_EVENTS: {
     cause: 'An untyped projection gets an event that only another release selects.',

@@ -1,0 +1,16 @@
+import { maskSecrets } from './secrets.js';
+import { escapeControls } from './control-characters.js';
+import type { WarningCode } from './warning-codes.js';
+
+/** The arguments for `process.emitWarning`. Node.js prints `detail` below the message. */
+export function processWarning(
+  code: WarningCode,
+  message: string,
+  detail?: string,
+): [message: string, options: { type: string; code: WarningCode; detail?: string }] {
+  return [printable(message), { type: 'FlotillaWarning', code, ...(detail && { detail: printable(detail) }) }];
+}
+
+function printable(text: string): string {
+  return escapeControls(maskSecrets(text));
+}

@@ -1,0 +1,108 @@
+/** Tests that a warning needs evidence, and that its first advice is safe to follow. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defineEvents, FlotillaError } from '../../../src/client/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
+import { captureCodedWarnings } from '../../support/warnings.js';
+import { drain } from '../consume/release-fixture.js';
+import { start } from '../derived/fixture.js';
+
+const ignore = (): void => undefined;
+
+test('a retried command causes no warning if it generates a new id or decides differently', async (context) => {
+  await using cluster = await startTestCluster();
+  const warnings = captureCodedWarnings(context);
+  const change = (id: number, idempotencyKey: string, events: object[]) =>
+    cluster.client.aggregate(`/users/${id}`, 0, (count) => count + 1).change(() => events, { idempotencyKey });
+  const register = (id: number) => change(id, 'register', [{ namespace: `/users/${id}/registered`, data: { id } }]);
+  const [first, retry] = [await register(1), await register(2)];
+  const reminder = await change(1, 'remind', [{ namespace: '/mails/1' }]);
+  assert.deepEqual([retry.id, (await change(1, 'remind', [])).id, warnings], [first.id, reminder.id, []]);
+});
+
+test('a reused key causes a warning if an existing aggregate misses its change', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureCodedWarnings(context)];
+  const account = (name: string) => client.aggregate(`/accounts/${name}`, 0, (count) => count + 1);
+  const transfer = (to: string, idempotencyKey: string) =>
+    client.change(
+      { from: account('ann'), to: account(to) },
+      () => [{ namespace: '/accounts/ann/debited' }, { namespace: `/accounts/${to}/credited` }],
+      { idempotencyKey },
+    );
+  await transfer('cy', 'first');
+  const { id } = await transfer('ben', 'second');
+  await transfer('cy', 'second');
+  assert.match(warnings.join('\n'), new RegExp(`^FLOTILLA_REUSED_KEY: .*${id}.*$`));
+});
+
+const OLD = defineEvents({ '/placed': {} });
+const NEW = OLD.merge(defineEvents({ '/refunded': {} }));
+
+test('an old projection instance warns of an unknown event only if no other takes over', async (context) => {
+  await using cluster = await startTestCluster();
+  const warnings = captureCodedWarnings(context);
+  const [old, next] = [OLD, NEW].map((events) => cluster.connect().typed(events));
+  const names = ['handled', 'slow', 'stuck'];
+  for (const name of names) {
+    await next.projection(name).create();
+    start(old.projection(name), ignore, { leaseMs: 60_000 });
+    await until('the old instance is active', async () => (await next.projection(name).info()).instance);
+  }
+  start(next.projection('handled'), ignore);
+  start(next.projection('slow'), () => until('an instance has warned', () => warnings.length > 0), { leaseMs: 60_000 });
+  const { id } = await next.produce({ namespace: '/refunded' });
+  for (const name of ['handled', 'slow']) await next.projection(name).waitFor(id);
+  assert.match(warnings.join('\n'), new RegExp(`^FLOTILLA_PROJECTION_BLOCKED: projection "stuck" .*${id}.*$`));
+});
+
+test('an old worker does not warn of a declined event that a starting release takes', async (context) => {
+  await using cluster = await startTestCluster();
+  const warnings = captureCodedWarnings(context);
+  const [old, next] = [OLD, NEW].map((events) => cluster.connect().typed(events));
+  for (const name of ['handled', 'stuck']) await next.group(name).create();
+  await next.produce({ namespace: '/refunded' });
+  old.group('handled').run(ignore).catch(ignore);
+  await until('the event is declined', async () => (await next.group('handled').info()).declined === 1);
+  next.group('handled').run(ignore).catch(ignore);
+  await drain(old.group('stuck'), () => warnings.some((warning) => warning.includes('stuck')));
+  assert.match(warnings.join('\n'), /^FLOTILLA_DECLINED_EVENTS: consumer group stuck .*$/);
+});
+
+test('an unknown event in a batch is not a failure of the projection, but another error is', async (context) => {
+  await using cluster = await startTestCluster();
+  const warnings = captureCodedWarnings(context);
+  await cluster.client.append([{ namespace: '/placed' }, { namespace: '/refunded' }]);
+  const errors = [new FlotillaError('UNEXPECTED_EVENT', 'unknown', { reason: 'UNKNOWN_DEFINITION' }), new Error('bug')];
+  const projection = cluster.client.projection('totals');
+  await projection.create();
+  start(projection, () => {
+    if (errors.length > 0) throw errors.shift();
+  });
+  await projection.waitFor();
+  assert.match(warnings.join('\n'), /^FLOTILLA_PROJECTION_FAILED: .*bug$/);
+});
+
+for (const [template, entity] of [
+  ['/orders/{id}/lines/{line}/added', '/orders/{id}'],
+  ['/payments/{id}/received', '/payments/{id}'],
+])
+  test(`the first advice about ${template} keeps its order and ends the warning`, async (context) => {
+    await using cluster = await startTestCluster();
+    const warnings = captureCodedWarnings(context);
+    const tags = () => ({ order: 7 });
+    const storeWith = (orderBy?: string) =>
+      cluster.client.typed(
+        defineEvents({ [template]: { tags, orderBy }, '/mails': { tags, orderBy: { tag: 'order' } } }),
+      );
+    await storeWith().produce({ namespace: template.replace(/\{\w+\}/g, '1') });
+    await drain(storeWith().group('before'));
+    assert.notEqual(warnings.length, 0);
+    for (const warning of warnings.splice(0)) {
+      assert.equal(/; set .*?to '(.+?)'/.exec(warning)?.[1], entity);
+      assert.match(warning, /to keep this order, or to .* may run out of order/);
+    }
+    await drain(storeWith(entity).group('after'));
+    assert.deepEqual(warnings, []);
+  });
