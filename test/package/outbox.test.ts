@@ -7,6 +7,7 @@ import { blocksOf } from '../support/docs.js';
 import { withReadyCluster } from '../support/processes/cluster.js';
 import { ROOT } from '../support/processes/command-process.js';
 import { startPostgres } from '../support/processes/postgres.js';
+import { assertNoWarnings } from '../support/warnings.js';
 
 test(
   'the outbox relay appends a row once, although its first run fails to delete it',
@@ -26,7 +27,12 @@ test(
       for await (const event of client.read()) console.log(event.namespace, event.value());
       await Promise.all([pool.end(), client.close()]);`;
     const options = { cwd: ROOT, env: { ...process.env, ...postgres.env } };
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], options);
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      ['--input-type=module', '--eval', program],
+      options,
+    );
+    assertNoWarnings(stderr);
     assert.equal(stdout, "lost\n/orders/7/paid { charge: 'c1' }\n");
     assert.deepEqual(postgres.query('SELECT count(*) FROM outbox'), ['0']);
   }),

@@ -12,6 +12,7 @@ import { CommandProcess } from '../support/processes/command-process.js';
 import { startPostgres } from '../support/processes/postgres.js';
 import { scaled } from '../support/scale.js';
 import { until } from '../support/until.js';
+import { assertNoWarnings } from '../support/warnings.js';
 import { packedPackage, ROOT } from './packed-package.js';
 
 const { folder } = await packedPackage();
@@ -82,6 +83,9 @@ test(
     postgres.query('UPDATE customer_totals SET cents = 0');
     const { code, stdout, stderr } = await start('--rebuild').result();
     assert.equal(code, 0, stderr);
+    assertNoWarnings(stderr);
+    // The database ends the transaction of a frozen instance.
+    for (const instance of instances) assertNoWarnings(instance.stderr, ['FLOTILLA_PROJECTION_FAILED']);
     assert.match(stdout, /\b([1-9]\d*) of \1\n$/);
     assert.deepEqual(postgres.query(TOTALS), expected);
     context.diagnostic(`${postgres.query('SELECT sum(orders) FROM customer_totals')} orders`);
@@ -180,6 +184,7 @@ test(
     const [guide, node, client] = ['guides/postgres-read-models.md', cluster.node(1), cluster.client()];
     const runSql = (page: string, words: string): unknown =>
       postgres.query(blocksOf(page, node).find(({ text }) => text.includes(words))?.text ?? 'missing');
+    const programs: CommandProcess[] = [];
     const start = async (page: string, words: string, prelude = ''): Promise<CommandProcess> => {
       const program = `
         import { defineEvents, FlotillaClient } from 'flotilla/client';
@@ -188,6 +193,7 @@ test(
         ${prelude} ${await codeOf(page, words, node)}`;
       const args = ['--input-type=module', '--eval', program];
       const started = new CommandProcess(process.execPath, args, { cwd: ROOT, env: postgres.env });
+      programs.push(started);
       context.after(() => started.kill('SIGKILL'));
       return started;
     };
@@ -222,5 +228,6 @@ test(
       const db = new Kysely({ dialect: new PostgresDialect({ pool: new Pool() }) });`;
     await start('guides/projections.md', 'defineCheckpointStore', db);
     assert.deepEqual(await rowsOf('counts', 'SELECT orders FROM counts'), [`${count}`]);
+    for (const { stderr } of programs) assertNoWarnings(stderr);
   }),
 );

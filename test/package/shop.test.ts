@@ -4,9 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { freePort } from '../support/processes/free-ports.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
+import { assertNoWarnings } from '../support/warnings.js';
 
 const { folder } = await packedPackage();
 const cwd = join(folder, 'shop');
@@ -21,7 +23,12 @@ test('the shop compiles in strict mode', async () => {
 
 test("the shop's own tests pass", async () => {
   const options = { cwd, env: { PATH: process.env['PATH'] } };
-  const { stdout } = await run(process.execPath, ['--import', 'tsx', '--test-reporter=tap', 'shop.test.ts'], options);
+  const { stdout, stderr } = await run(
+    process.execPath,
+    ['--import', 'tsx', '--test-reporter=tap', 'shop.test.ts'],
+    options,
+  );
+  assertNoWarnings(stderr);
   assert.match(stdout, /^# pass [1-9]\d*\n# fail 0$/m);
 });
 
@@ -30,9 +37,10 @@ test('the shop serves an order over HTTP, and stops on a signal', async (context
   const shop = spawn(process.execPath, ['--import', 'tsx', 'main.ts'], {
     cwd,
     env,
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   });
   context.after(() => shop.kill('SIGKILL'));
+  const stderr = text(shop.stderr);
   const exited = once(shop, 'exit');
   await Promise.race([once(shop.stdout, 'data'), exited]);
   const call = async (method: string, path: string, body?: object) => {
@@ -51,5 +59,6 @@ test('the shop serves an order over HTTP, and stops on a signal', async (context
     new RegExp(`Ann.*${order}.*2500`),
   );
   shop.kill('SIGTERM');
-  assert.deepEqual(await exited, [0, null]);
+  assert.deepEqual(await exited, [0, null], await stderr);
+  assertNoWarnings(await stderr);
 });

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { followPage } from '../support/docs.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 import { projectWith } from './tools.js';
+import { assertNoWarnings } from '../support/warnings.js';
 
 const { folder, installed } = await packedPackage();
 const tools = join(await projectWith(['jest@30.5.2', 'vitest@4.1.12']), 'node_modules');
@@ -65,6 +66,7 @@ async function nodeIn(project: string, files: Record<string, string>, args: read
   for (const [name, text] of Object.entries({ 'package.json': '{}', ...files })) writeFileSync(join(cwd, name), text);
   const env = { ...process.env, NO_COLOR: '1' };
   const { stdout, stderr } = await run(process.execPath, args, { cwd, env, timeout: 180_000 });
+  assertNoWarnings(stdout + stderr);
   return stdout + stderr;
 }
 

@@ -1,12 +1,14 @@
-/** Helpers for tests that run the examples in docs/. */
+/** Helpers for tests that run the examples in docs/. An example fails if it emits a warning. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { format, promisify } from 'node:util';
 import { transform } from 'esbuild';
 import type { ClusterNode } from './processes/cluster-node.js';
 import { CommandProcess, ROOT } from './processes/command-process.js';
+import { assertNoWarnings, captureCodedWarnings } from './warnings.js';
 
 /** A fenced code block. */
 export interface Block {
@@ -45,7 +47,9 @@ export async function linesOf(page: string, words: string, scope: object): Promi
   const log = (...values: unknown[]) => lines.push(format(...values));
   const code = await codeOf(page, words, { address: '' });
   const run = new Function('console', ...Object.keys(scope), `return (async () => {${code}})()`);
-  await run({ log }, ...Object.values(scope));
+  const warnings = captureCodedWarnings({ mock });
+  await run({ log }, ...Object.values(scope)).finally(() => mock.reset());
+  assert.deepEqual(warnings, []);
   return lines;
 }
 
@@ -53,7 +57,9 @@ export async function linesOf(page: string, words: string, scope: object): Promi
 export async function outputOf(page: string, words: string, node: Pick<ClusterNode, 'address'>): Promise<string> {
   // With this working directory, `flotilla/client` resolves to this checkout.
   const options = ['--input-type=module', '--eval', await codeOf(page, words, node)];
-  return (await promisify(execFile)(process.execPath, options, { cwd: ROOT })).stdout;
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, options, { cwd: ROOT });
+  assertNoWarnings(stderr);
+  return stdout;
 }
 
 /**

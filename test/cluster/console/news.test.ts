@@ -10,6 +10,7 @@ import { MARKUP, Tab } from '../../support/browser/tab.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
 import { freePortRange } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
+import { assertNoWarnings } from '../../support/warnings.js';
 
 const EXAMPLE = fileURLToPath(new URL('../../../cluster-examples/news', import.meta.url));
 
@@ -31,6 +32,7 @@ test('the news example delivers articles by topic and returns comments as their 
     example.kill('SIGTERM');
     await example.ended;
     rmSync(folder, { recursive: true });
+    assertNoWarnings(example.stderr);
   });
   await using browser = await launchChromium();
   const open = async (app: string): Promise<Tab> => {

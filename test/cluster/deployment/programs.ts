@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { delimiter, join } from 'node:path';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
+import { assertNoWarnings } from '../../support/warnings.js';
 
 export const EXAMPLES = join(ROOT, 'cluster-examples');
 
@@ -18,9 +19,10 @@ export async function outputOf(program, ...args) {
   return stdout;
 }
 
-/** Waits for a command to succeed. */
+/** Waits for a command to succeed without a process warning. */
 export async function stdoutOf(command) {
   const { code, stdout, stderr } = await command.result();
   assert.equal(code, 0, stdout + stderr);
+  assertNoWarnings(stderr);
   return stdout;
 }

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.js';
+import { WARNINGS } from '../../src/base/warning-codes.js';
+import { warnOnce } from '../../src/client/warnings.js';
+import { linesOf } from '../support/docs.js';
+import { CommandProcess, ROOT } from '../support/processes/command-process.js';
+import { assertNoWarnings } from '../support/warnings.js';
+import { processWarning } from '../../src/base/index.js';
+
+const source = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.ts'))
+  .map((path) => readFileSync(join(ROOT, 'src', path), 'utf8'))
+  .join('');
+
+test('docs/reference/warnings.md matches the table of codes (regenerate it with npm run docs)', () => {
+  assert.equal(readFileSync(WARNING_DOCS, 'utf8'), warningDocs());
+});
+
+test('every warning has a code, and every code is used', () => {
+  assert.equal(source.match(/emitWarning\((?!\s*\.\.\.processWarning\().*/g), null);
+  assert.deepEqual(
+    Object.keys(WARNINGS).filter((code) => !source.includes(`'${code}'`)),
+    [],
+  );
+});
+
+test('disabling one code leaves the others, which fail an example that does not expect them', async () => {
+  const program = ['FLOTILLA_LATE_EVENTS', 'FLOTILLA_HANDLER_FAILED']
+    .map((code) => `process.emitWarning(...${JSON.stringify(processWarning(code, 'text'))});`)
+    .join('');
+  const args = ['--disable-warning=FLOTILLA_LATE_EVENTS', '--eval', program];
+  const { stderr } = await new CommandProcess(process.execPath, args).result();
+  assert.throws(() => assertNoWarnings(stderr), /FLOTILLA_HANDLER_FAILED/);
+  assertNoWarnings(stderr, ['FLOTILLA_HANDLER_FAILED']);
+});
+
+test('an example that runs in this process fails each time that it warns', async () => {
+  const scope = { process: { on: () => warnOnce('FLOTILLA_IGNORED_OPTION', 'text') } };
+  for (let run = 0; run < 2; run++)
+    await assert.rejects(linesOf('reference/warnings.md', 'process.on', scope), /FLOTILLA_IGNORED_OPTION/);
+});
