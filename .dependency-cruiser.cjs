@@ -78,7 +78,7 @@ const OWNERS = {
   yaml: 'src/node',
   commander: 'cli',
   'csv-parse': 'cli',
-  'fastest-levenshtein': '(cli|src/client)',
+  'fastest-levenshtein': '(cli|src/wire)',
   '@bomb.sh/tab': 'cli',
 };
 

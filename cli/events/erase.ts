@@ -5,6 +5,7 @@ import type { BackupErasureOptions, ExportedErasure } from '../../src/offline/in
 import { collect } from '../command-word.js';
 import { earlierExport, erasuresIn } from '../data/erasure-file.js';
 import { confirm } from '../io/confirm.js';
+import { warnOfTemplate } from '../io/filter-options.js';
 import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
@@ -78,7 +79,6 @@ function maxEventsOf(settings: Settings): number | undefined {
 
 async function eraseLive(settings: Settings, client: FlotillaClient, selector: Selector): Promise<void> {
   const maxEvents = maxEventsOf(settings);
-  await warnOfParents(selector, (parents) => client.erase(parents, { dryRun: true }));
   if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true, maxEvents })))) return;
   const reason = settings.text('reason');
   const erasure = await withProgress('erasing', () => client.erase(selector, { reason, maxEvents }));
@@ -105,6 +105,7 @@ async function eraseBackup(settings: Settings, directory: string, selector: Sele
     ...(ids && { ids }),
   });
   const options = { maxEvents: maxEventsOf(settings), ...optionsOf(selector) };
+  warnOfTemplate(selector);
   await warnOfParents(selector, (parents) => eraseInBackup({ dryRun: true, ...optionsOf(parents) }));
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));

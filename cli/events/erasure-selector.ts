@@ -25,14 +25,15 @@ export async function selectorOf(settings: Settings): Promise<Selector> {
   return Object.fromEntries(given);
 }
 
-/** Warns if a glob such as `/customers/7/**` leaves out events in `/customers/7` that match the other terms. */
+/** Warns if a glob such as `/customers/7/**` leaves out events in `/customers/7` of a backup, which no node checks. */
 export async function warnOfParents(
   { glob: globs = [], subtree: subtrees, ...terms }: Selector,
   count: (selector: Selector) => Promise<{ readonly events: number }>,
 ): Promise<void> {
+  const { parentOfGlob } = await import('../../src/wire/index.js');
   const selected = compileNamespaces({ globs, subtrees });
   const parents = globs
-    .flatMap((glob) => /^(.*[^/\\])\/\*\*(?:\/\*)?$/.exec(glob)?.[1] ?? /^(.*[^/\\*])\/\*$/.exec(glob)?.[1] ?? [])
+    .flatMap((glob) => parentOfGlob(glob) ?? [])
     .filter((parent) => !globs.includes(parent) && !selected.matches(parent));
   if (parents.length === 0) return;
   const { events } = await withProgress('counting', () => count({ glob: parents, ...terms }));

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { checkGroupName, checkNamespace, queryItemsFrom } from '../../src/event/index.js';
 import { compileFilter } from '../../src/wire/index.js';
-import { addFilterOptions, filterOf } from '../io/filter-options.js';
+import { addFilterOptions, filterOf, warnOfTemplate } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
@@ -74,6 +74,7 @@ interface ImportFlags extends Selection {
 
 async function flagsOf(settings: Settings): Promise<ImportFlags> {
   const filter = await filterOf(settings);
+  warnOfTemplate(filter);
   const { glob: globs, type: types, anyOf, ...terms } = filter;
   const input = inputOptionsOf(settings);
   const name = settings.checkedText('name', (text) => checkGroupName(text, 'name'));

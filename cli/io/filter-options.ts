@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.js';
-import { checkTags, type QueryItem } from '../../src/event/index.js';
+import { checkTags, literalParameterIn, type QueryItem } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import type { Settings } from './options.js';
 import { warn } from './output.js';
@@ -70,6 +70,12 @@ export function itemOptionsOf({ globs, subtrees, ...item }: QueryItem): ItemOpti
 /** Commas and braces are ordinary characters in a glob, so a list would match nothing. */
 export function warnOfList(glob: string): void {
   if (/,\s*\/|\{.*,.*\}/.test(glob)) warn(`${glob} is one glob with a literal comma; repeat the flag for several`);
+}
+
+/** For a filter that the command applies itself. The client reports the templates in those that it sends. */
+export function warnOfTemplate(filter: object): void {
+  const problem = literalParameterIn(filter);
+  if (problem !== undefined) warn(problem);
 }
 
 export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'tag', 'any-of', 'where', 'ignore-case'] as const;

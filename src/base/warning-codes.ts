@@ -195,6 +195,10 @@ export const WARNINGS = {
     cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
     remedy: 'Import large integers as strings.',
   },
+  FLOTILLA_SCHEMA_KEYWORD: {
+    cause: 'A JSON Schema has an unknown keyword that is close to a known one, such as `requried`. It has no effect.',
+    remedy: 'Correct the keyword. If it is your own annotation, prefix it with `x-`.',
+  },
   FLOTILLA_SHARED_STATE: {
     cause: 'The initial state of an aggregate contains a class instance, which all loads share.',
     remedy: 'Pass `clone`. If the state is immutable, pass `clone: (state) => state`.',
@@ -234,6 +238,10 @@ export const WARNINGS = {
       'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
       'search.',
     remedy: 'Also run `flotilla erase --backup` with the same selector.',
+  },
+  FLOTILLA_UNERASED_EVENTS: {
+    cause: "An erasure's glob skipped events in its parent namespace, or below a component that starts with a dot.",
+    remedy: 'If they must be erased too, select by `subtree`. Otherwise, list their namespaces in `exclude`.',
   },
   FLOTILLA_UNKNOWN_NAMESPACE: {
     cause:

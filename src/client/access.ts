@@ -152,6 +152,8 @@ export function securityOf(options: AccessOptions, url?: ConnectionString): Chan
 
 /** Manages the API keys, users and tokens of a secured cluster. */
 export class Access {
+  /** @internal Set by a typed client, which refuses templates in permissions. */
+  checkGlob: ((glob: string, field: string) => void) | undefined;
   private readonly context: ClientContext;
 
   constructor(context: ClientContext) {
@@ -168,7 +170,7 @@ export class Access {
   async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, permissions: permissionsOf(permissions, 'account'), rateLimits };
+    const request = { name, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
     const callOptions = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, callOptions);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
@@ -226,7 +228,7 @@ export class Access {
     checkText(name, 'name');
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, password, permissions: permissionsOf(permissions, 'account'), rateLimits };
+    const request = { name, password, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
     const callOptions = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, callOptions);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
@@ -292,7 +294,7 @@ export class Access {
     const request = {
       user,
       password,
-      permissions: permissions === undefined ? [] : permissionsOf(permissions, 'token'),
+      permissions: permissions === undefined ? [] : permissionsOf(permissions, 'token', this.checkGlob),
       lifetimeMs,
     };
     // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to

@@ -7,13 +7,22 @@ import {
   schemaNestingProblem,
 } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
-import { ancestorsIn, encodePayload, invalidPayload, proto, type StreamAncestor } from '../wire/index.js';
+import {
+  ancestorsIn,
+  encodePayload,
+  invalidPayload,
+  misspelledKeywordIn,
+  proto,
+  type StreamAncestor,
+} from '../wire/index.js';
 import { checkOptions, checkText } from './arguments.js';
 import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
+import { warnOfTemplate } from './template-warning.js';
+import { warnOnce } from './warnings.js';
 
 const STREAM = proto.StreamServiceDefinition;
 
@@ -152,16 +161,32 @@ export async function setStream(
   context: ClientContext,
   changes: StreamChanges,
   options: SetStreamOptions,
+  globOf: (pattern: string) => string,
 ): Promise<StreamInfo | RetentionPreview> {
   checkChanges(changes, 'changes');
   const name: unknown = Reflect.get(changes, 'name');
   if (typeof name === 'string' && name.toLowerCase() !== context.stream.toLowerCase())
     throw invalidArgument(`changes.name: this client changes stream "${context.stream}"; use forStream() for another`);
   const request = { stream: context.stream, settings: settingsToProto(changes) };
+  for (const entry of request.settings.schemas) {
+    entry.glob = globOf(entry.glob);
+    if (entry.schema !== '') warnOfSchema(entry.glob, JSON.parse(entry.schema));
+  }
   const call = { signal: signalOf(options, checkSetOptions) };
   if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
   const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
   return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
+}
+
+function warnOfSchema(glob: string, schema: unknown): void {
+  warnOfTemplate(glob, 'schemas');
+  const keyword = misspelledKeywordIn(schema);
+  if (keyword === undefined) return;
+  warnOnce(
+    'FLOTILLA_SCHEMA_KEYWORD',
+    `schemas[${JSON.stringify(glob)}]: the unknown keyword ${keyword.path} is ignored; ` +
+      `did you mean "${keyword.intended}"? If it is an annotation, prefix it with x-`,
+  );
 }
 
 export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {

@@ -152,7 +152,12 @@ export abstract class Administration {
   /** Changes the stream's settings. `ReturnType` and `Parameters` use this last signature. */
   setStream(changes: StreamChanges, options?: CallOptions): Promise<StreamInfo>;
   setStream(changes: StreamChanges, options: SetStreamOptions = {}): Promise<StreamInfo | RetentionPreview> {
-    return setStream(this.context, changes, options);
+    return setStream(this.context, changes, options, (pattern) => this.schemaGlobOf(pattern));
+  }
+
+  /** @internal A typed client converts templates. */
+  protected schemaGlobOf(pattern: string): string {
+    return pattern;
   }
 
   /**

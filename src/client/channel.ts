@@ -13,6 +13,7 @@ import {
   filterInfoFrom,
   storedFilterOf,
 } from './read/filter-options.js';
+import type { TermForm } from './typed/event-form.js';
 
 const CHANNEL = proto.ChannelServiceDefinition;
 
@@ -27,12 +28,14 @@ const checkFilter = optionsCheck<FilterOptions>(FILTER_KINDS, { echoed: ['name']
 export class Channel {
   readonly name: string;
   private readonly context: ClientContext;
+  private readonly form: TermForm;
 
   /** @internal Created by FlotillaClient. */
-  constructor(context: ClientContext, name: string) {
+  constructor(context: ClientContext, name: string, form: TermForm = {}) {
     checkChannelName(name, 'name');
     this.context = context;
     this.name = name;
+    this.form = form;
   }
 
   /**
@@ -44,7 +47,7 @@ export class Channel {
    */
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
-    const request = { ...this.named(), filter: storedFilterOf(filter) };
+    const request = { ...this.named(), filter: storedFilterOf(this.form.plainTerms?.(filter) ?? filter) };
     return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, { signal: signalOf(options) }));
   }
 

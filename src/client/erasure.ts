@@ -1,6 +1,5 @@
 import { CounterSet, FlotillaError, invalidArgument, LIMITS, messageOf, present } from '../base/index.js';
 import {
-  checkList,
   checkRestriction,
   checkSelection,
   itemsWith,
@@ -11,11 +10,14 @@ import {
 import { FEATURES } from '../operations/index.js';
 import {
   ancestorsIn,
+  checkExclusions,
   compileErasureSelector,
   ERASURE_CHECKS,
   proto,
   requireAtMost,
   type StreamAncestor,
+  sha256Hex,
+  skippedEventsWarning,
 } from '../wire/index.js';
 import { isActive, whenActive } from './connection/active-version.js';
 import { callWithRetry } from './connection/call-with-retry.js';
@@ -84,7 +86,7 @@ const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
   anyOf: itemsWith({ ...ITEM_CHECKS, globs: TERM, subtrees: TERM }),
   type: TERM,
   where: TERM,
-  exclude: orSingle(checkList),
+  exclude: orSingle(checkExclusions),
   ignoreCase: optionOfType('boolean'),
 };
 
@@ -217,10 +219,16 @@ export async function erase(
   };
   const call = { signal, checkedAs: { maxEvents } };
   const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, call);
-  const { erasure, incarnation, backup } = await (missedIds.length === 0
+  const { erasure, incarnation, backup, skippedEvents } = await (missedIds.length === 0
     ? send(request)
     : sendWithIds(send, request, missedIds));
   if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
+  if (skippedEvents > 0)
+    warnOnce(
+      'FLOTILLA_UNERASED_EVENTS',
+      skippedEventsWarning(skippedEvents),
+      sha256Hex(Buffer.from(JSON.stringify([context.stream, selection]))),
+    );
   if (backup?.holdsOlderEvents)
     warnOnce(
       'FLOTILLA_UNERASED_BACKUP',
@@ -240,7 +248,8 @@ async function sendWithIds(
   const { limit, dryRun } = request;
   const unlimited = { ...request, limit: undefined };
   if (limit) requireAtMost(limit.value, erasureIn(await send({ ...unlimited, dryRun: true })).events + ids.length);
-  const first = erasureIn(await send({ ...request, limit: limit && { ...limit, value: limit.value - ids.length } }));
+  const filtered = await send({ ...request, limit: limit && { ...limit, value: limit.value - ids.length } });
+  const first = erasureIn(filtered);
   const response = await send({ ...unlimited, ids, filter: filterOf({}) }).catch((cause: unknown) => {
     if (dryRun) throw cause;
     throw new FlotillaError('OUTCOME_UNKNOWN', `the erasure was interrupted; repeat it: ${messageOf(cause)}`, {
@@ -248,7 +257,11 @@ async function sendWithIds(
     });
   });
   const last = erasureIn(response);
-  return { ...response, erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies } };
+  return {
+    ...response,
+    skippedEvents: filtered.skippedEvents,
+    erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies },
+  };
 }
 
 export async function* erasuresOf(

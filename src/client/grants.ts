@@ -2,6 +2,7 @@ import type { Action, Permission, Role } from '../base/index.js';
 import { emptyListWarning, type GrantLists, grantsFrom } from '../event/index.js';
 import { optionsCheck } from './option-check.js';
 import { wasReturned } from './returned-lists.js';
+import { warnOfTemplate } from './template-warning.js';
 import { warnOnce } from './warnings.js';
 
 /**
@@ -17,10 +18,19 @@ const checkSpelling = optionsCheck<Grant>(
   { refused: /(?:)/ },
 );
 
-export function permissionsOf(grants: readonly Grant[], holder: 'token' | 'account'): GrantLists[] {
+export function permissionsOf(
+  grants: readonly Grant[],
+  holder: 'token' | 'account',
+  checkGlob?: (glob: string, field: string) => void,
+): GrantLists[] {
   if (Array.isArray(grants)) for (const [at, grant] of grants.entries()) checkSpelling(grant, `permissions[${at}]`);
   const permissions = grantsFrom(grants, wasReturned);
   const warning = emptyListWarning(grants, holder, wasReturned);
   if (warning !== undefined) warnOnce('FLOTILLA_EMPTY_PERMISSION', warning);
+  for (const [at, { namespaces }] of permissions.entries()) {
+    const field = `permissions[${at}].namespaces`;
+    for (const glob of namespaces) checkGlob?.(glob, field);
+    warnOfTemplate(namespaces, field);
+  }
   return permissions;
 }

@@ -1,4 +1,4 @@
-import { distance } from 'fastest-levenshtein';
+import { isTypo } from '../wire/index.js';
 
 /** The names that the CLI, the HTTP API and other systems use for each option. */
 const SYNONYMS: Readonly<Record<string, string>> = {
@@ -74,12 +74,6 @@ export function stemOf(name: string): string {
     .replace(/(?:Ms|Millis|Secs?|Seconds|Minutes|Hours|Days|_ms)$/, '')
     .toLowerCase()
     .replace(/[-_]|s$/g, '');
-}
-
-function isTypo(typed: string, name: string): boolean {
-  const edits = distance(typed, name);
-  if (edits <= (name.length < 4 ? 0 : name.length < 8 ? 1 : 2)) return true;
-  return edits === 2 && [...typed].sort().join() === [...name].sort().join();
 }
 
 /** Returns the option among `names` that an unknown key was probably meant to be. */

@@ -20,6 +20,7 @@ import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
 import { wasReturned } from './returned-lists.js';
+import type { TermForm } from './typed/event-form.js';
 
 const WEBHOOK = proto.WebhookServiceDefinition;
 const IDS = proto.WebhookIds;
@@ -142,12 +143,14 @@ const checkAttemptsOptions = optionsCheck<CallOptions & { limit: number }>({ lim
 export class Webhook {
   readonly name: string;
   private readonly context: ClientContext;
+  private readonly form: TermForm;
 
   /** @internal Created by FlotillaClient. */
-  constructor(context: ClientContext, name: string) {
+  constructor(context: ClientContext, name: string, form: TermForm = {}) {
     checkText(name, 'name');
     this.context = context;
     this.name = name;
+    this.form = form;
   }
 
   /**
@@ -159,7 +162,7 @@ export class Webhook {
    */
   async create(options: WebhookOptions, call: CallOptions = {}): Promise<WebhookInfo & { readonly secret: string }> {
     checkNewWebhook(options, 'options', this.context.stream);
-    const settings = settingsOf(options);
+    const settings = settingsOf(this.form.plainTerms?.(options) ?? options);
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
@@ -178,7 +181,7 @@ export class Webhook {
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
-    const request = { ...this.named(), settings: settingsOf(changes) };
+    const request = { ...this.named(), settings: settingsOf(this.form.plainTerms?.(changes) ?? changes) };
     const callOptions = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
     const response = await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions);
     warnOfUnusedKeys(response.webhook?.group, changes);

@@ -8,6 +8,7 @@ export * from './event.js';
 export * from './glob.js';
 export * from './grant-input.js';
 export * from './idempotency-key.js';
+export * from './literal-parameters.js';
 export * from './names.js';
 export * from './namespace-filter.js';
 export * from './namespace-patterns.js';

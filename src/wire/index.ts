@@ -19,6 +19,7 @@ export * from './filter/erasure-selector.js';
 export * from './filter/filter.js';
 export * from './filter/outdated-terms.js';
 export { parseAbsoluteTime, parsePointInTime } from './filter/point-in-time.js';
+export * from './filter/skipped-namespaces.js';
 export * from './filter/times.js';
 export { portableTerm } from './filter/where-term.js';
 export type { CatalogueCopy, CopiedStream } from './json/catalogue-copy.js';
@@ -40,8 +41,10 @@ export {
 export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, memberTexts, repeatedKey, valueText } from './json/json-keys.js';
 export { queryItemsFromJson } from './json/query-json.js';
+export { misspelledKeywordIn } from './json/schema-keywords.js';
 export { jsonSyntaxProblem, redactedSyntaxProblem } from './json/syntax-problem.js';
 export { occurredAtFrom, occurrenceBoundFrom, occurrenceRangeFrom, scheduleFrom } from './json/time-input.js';
+export { isTypo } from './json/typos.js';
 export * from './peer/node-key.js';
 export * from './peer/peer-messages.js';
 export * from './peer/plain-data.js';

@@ -13,6 +13,7 @@ import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
+import { warnOfTemplate } from '../template-warning.js';
 import { warnOnce } from '../warnings.js';
 
 /** An aggregate's events: a namespace and its descendants, or the matches of globs or of a query. */
@@ -166,6 +167,7 @@ function querySelector(of: QueryScope): Selector {
     const globs = typeof glob === 'string' ? [glob] : (glob ?? []);
     checkTexts(globs, 'glob');
     if (globs.length === 0) throw invalidArgument('glob: at least one glob is required, or tags, types or anyOf');
+    warnOfTemplate(globs, 'glob');
     return new Selector(filterToProto({ globs }), false);
   }
   return new Selector(filterOf({ glob, subtree, types, tags, anyOf }), true);

@@ -122,7 +122,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
-    const response = await this.store(settingsOf(this.form.plainTerms?.(changes) ?? changes, this.entityKeys), options);
+    const response = await this.store(settingsOf(this.plainTerms(changes), this.entityKeys), options);
     warnOfUnusedKeys(response.group, changes);
     return infoOf(response);
   }
@@ -135,6 +135,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const { filter } = settingsOf(this.options, this.entityKeys);
     if (filter === undefined) throw invalidArgument('filter: pass one to client.group() first');
     return infoOf(await this.store({ ...settingsOf({}), filter }, options));
+  }
+
+  private plainTerms<Options>(options: Options): Options {
+    return this.form.plainTerms?.(options) ?? options;
   }
 
   private async store(settings: proto.GroupSettings, options: CallOptions): Promise<proto.SetGroupResponse> {
@@ -206,7 +210,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /** Lists parked events, earliest parked first. */
   parked(selection: ParkedOptions = {}): AsyncGenerator<ParkedEvent, void, undefined> {
-    return parkedEvents(this.context, this.name, selection);
+    return parkedEvents(this.context, this.name, this.plainTerms(selection));
   }
 
   /**
@@ -214,7 +218,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * call replays only events that are parked then. With a `limit`, it can replay that many more.
    */
   async replayParked(selection: UnparkOptions = {}): Promise<number> {
-    return await unpark(this.context, this.name, 'replayParked', selection);
+    return await unpark(this.context, this.name, 'replayParked', this.plainTerms(selection));
   }
 
   /**
@@ -222,7 +226,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * you repeat a call with a `limit`, which can drop that many more.
    */
   async dropParked(selection: UnparkOptions = {}): Promise<number> {
-    return await unpark(this.context, this.name, 'dropParked', selection);
+    return await unpark(this.context, this.name, 'dropParked', this.plainTerms(selection));
   }
 
   /**

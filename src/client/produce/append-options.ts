@@ -14,6 +14,7 @@ import { checkText } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import type { QueryItem } from '../read/filter-options.js';
+import { warnOfTemplate } from '../template-warning.js';
 import { ConditionNames } from './condition-names.js';
 import { EVENT_KEYS } from './event-input.js';
 
@@ -112,6 +113,7 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   // The conditions of an aggregate command correspond to no option.
   if (conditions.length > 0)
     compileConditions(conditions, CONDITION_TERMS in options ? undefined : new ConditionNames(expectNone, queries));
+  warnOfTemplate(expectNone, 'expectNone');
   return conditions;
 }
 

@@ -4,6 +4,7 @@ import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEm
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { markReturned, wasReturned } from '../returned-lists.js';
+import { warnOfTemplate } from '../template-warning.js';
 import { warnOnce } from '../warnings.js';
 
 /**
@@ -90,6 +91,7 @@ function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryIt
 export function filterOf(options: FilterOptions): proto.Filter {
   const filter = termsOf(options);
   compileFilter(filter);
+  warnOfTemplates(filter);
   return filter;
 }
 
@@ -100,7 +102,12 @@ export function filterOf(options: FilterOptions): proto.Filter {
 export function storedFilterOf(options: FilterOptions): proto.Filter {
   const filter = termsOf(options);
   for (const problem of checkFilterToStore(filter)) warnOnce('FLOTILLA_OUTDATED_FILTER', problem);
+  warnOfTemplates(filter);
   return filter;
+}
+
+function warnOfTemplates({ globs: glob, subtrees: subtree, templates, exclude, anyOf }: proto.Filter): void {
+  warnOfTemplate({ exclude, glob, subtree, templates, anyOf }, 'filter');
 }
 
 function termsOf(options: FilterOptions): proto.Filter {

@@ -5,6 +5,7 @@ import { checkOptions } from '../arguments.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../option-check.js';
+import { warnOfTemplate } from '../template-warning.js';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {
@@ -37,6 +38,7 @@ export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse
     checkOptions({ glob }, { glob: 'string' });
     checkNamespacesOptions(options, 'options', stream);
     if (glob !== undefined) compileGlob(glob, 'glob');
+    warnOfTemplate(glob, 'glob');
     const { after = '', limit = 0, signal } = options;
     this.signal = signal;
     if (!Number.isSafeInteger(limit) || limit < 0) {

@@ -42,6 +42,8 @@ export interface EventForm<Out, In> {
   };
 }
 
+export type TermForm = Pick<EventForm<unknown, never>, 'plainTerms'>;
+
 /** Checks that stored events have the derived tags by which something selects. Most uses make no request. */
 export interface TagCheck {
   /** Settles like `call`. */

@@ -1,6 +1,5 @@
-import type { Access } from '../access.js';
 import { Administration } from '../administration.js';
-import type { Channel, ChannelInfo } from '../channel.js';
+import type { ChannelInfo } from '../channel.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { ErasedRanges, Erasure } from '../erasure.js';
@@ -13,7 +12,7 @@ import type { ProjectionInfo } from '../projections/projection-info.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
 import type { RecurringInfo } from '../recurring.js';
 import type { ScheduledState } from '../schedule.js';
-import type { Webhook, WebhookInfo } from '../webhook.js';
+import type { WebhookInfo } from '../webhook.js';
 import type { UntypedClient } from './untyped-client.js';
 
 /** The methods of a typed client that do not depend on its definitions. Each forwards to FlotillaClient. */
@@ -28,10 +27,6 @@ export abstract class ForwardedCalls extends Administration implements AsyncDisp
     super();
     this.client = client;
     this.context = context;
-  }
-
-  get access(): Access {
-    return this.client.access;
   }
 
   get writable(): boolean {
@@ -95,18 +90,8 @@ export abstract class ForwardedCalls extends Administration implements AsyncDisp
     return this.client.projections(options);
   }
 
-  /** A channel is untyped. Build its globs with `glob()`. */
-  channel(name: string): Channel {
-    return this.client.channel(name);
-  }
-
   channels(options?: PageOptions): Promise<ChannelInfo[]> {
     return this.client.channels(options);
-  }
-
-  /** A webhook is untyped, and sends events as they are stored. Build its globs with `glob()`. */
-  webhook(name: string): Webhook {
-    return this.client.webhook(name);
   }
 
   webhooks(options?: PageOptions): Promise<WebhookInfo[]> {

@@ -1,6 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import { excerpt, literalGlob } from '../../event/index.js';
-import { warnOnce } from '../warnings.js';
+import { excerpt, GLOB_KEYS, SUBTREE_KEYS, literalGlob } from '../../event/index.js';
 import { warnOfTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
 import { escapeParameter } from '../../event/index.js';
@@ -20,10 +19,8 @@ export function globOf(events: Vocabulary, pattern: string, params: object = {})
     const name = parameterOf(component);
     if (name === undefined) return component;
     if (!events.parameters.has(name)) {
-      const problem = `glob: no definition has the parameter ${component} of ${excerpt(pattern)}`;
-      if (events.isStrict) throw invalidArgument(problem);
-      warnOnce('FLOTILLA_LITERAL_PATTERN', `${problem}, so it is matched literally`);
-      return component;
+      if (!events.isStrict) return component;
+      throw invalidArgument(`glob: no definition has the parameter ${component} of ${excerpt(pattern)}`);
     }
     if (!(name in params)) return '*';
     // A brace is escaped so that the value is never taken for a parameter.
@@ -32,7 +29,16 @@ export function globOf(events: Vocabulary, pattern: string, params: object = {})
   return components.join('/');
 }
 
-const GLOB_KEYS = ['glob', 'exclude', 'expectNone', 'anyOf'];
+/** For a subtree, which has no wildcards, and for a permission, which must not grant more than it spells out. */
+export function refuseTemplate(events: Vocabulary, text: unknown, field: string): void {
+  if (typeof text !== 'string' || !text.includes('{')) return;
+  const parameter = text.split('/').find((component) => events.parameters.has(parameterOf(component) ?? ''));
+  if (parameter === undefined) return;
+  throw invalidArgument(
+    `${field}: does not accept the template ${excerpt(text)}; ` +
+      `replace ${parameter} with a value, or use a glob with * for any value`,
+  );
+}
 
 /**
  * Converts the templates and tag values in the options of a filter or a condition to globs and tags. Invalid values are
@@ -46,6 +52,7 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
     // An empty list keeps its identity, which shows whether the client returned it.
     return term.length === 0 ? term : term.map(convert);
   };
+  for (const key of SUBTREE_KEYS) for (const root of [options[key]].flat()) refuseTemplate(events, root, key);
   const changes: Record<string, unknown> = {};
   for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);
   if (isRecord(options['tags'])) changes['tags'] = selectedTags(events, options['tags']);

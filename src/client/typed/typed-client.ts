@@ -1,9 +1,11 @@
 import { invalidArgument } from '../../base/index.js';
+import { Access } from '../access.js';
 import { Aggregate } from '../aggregates/aggregate.js';
 import type { CommandOptions, CommandTarget, Decide } from '../aggregates/command.js';
 import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from '../aggregates/joint-change.js';
 import type { AggregateOptions, Evolve, Model } from '../aggregates/model.js';
-import { checkOptions } from '../arguments.js';
+import { checkOptions, checkText } from '../arguments.js';
+import { Channel } from '../channel.js';
 import type { CallOptions } from '../connection/signals.js';
 import { type EraseOptions, type Erasure, type ErasureSelector, erase } from '../erasure.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
@@ -27,6 +29,7 @@ import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.js'
 import { checkReadOptions, type ReadOptions } from '../read/read-options.js';
 import { RecurringSchedule } from '../recurring.js';
 import type { ScheduledOptions } from '../schedule.js';
+import { Webhook } from '../webhook.js';
 import type { AggregateDefinition } from './aggregate-definition.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventDefinitions } from './event-definitions.js';
@@ -36,7 +39,7 @@ import { FollowedKinds } from './followed-kinds.js';
 import { ForwardedCalls } from './forwarded-calls.js';
 import type { ParameterNames, Values } from './namespace-template.js';
 import type { TagNameOf } from './tag-values.js';
-import { globOf } from './template-globs.js';
+import { globOf, refuseTemplate } from './template-globs.js';
 import { appendTyped } from './typed-append.js';
 import { TypedEvents } from './typed-events.js';
 import { knowledgeOf, type Selection, selectionOf, type TypedFilter } from './typed-filter.js';
@@ -70,13 +73,14 @@ export type ClientOf<Definitions> =
 
 /**
  * A typed view of a {@link FlotillaClient} that shares its connections and has all of its calls. Events that match no
- * definition fail to compile and are rejected before they are sent. Templates are accepted wherever globs are.
+ * definition fail to compile and are rejected before they are sent. Filters accept templates as globs.
  */
 export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean = boolean> extends ForwardedCalls {
   /** See {@link EventDefinitions.event}. */
   readonly event: EventDefinitions<Schemas>['event'];
   private readonly events: EventDefinitions<Schemas, IsStrict>;
   private readonly catalog: EventCatalog;
+  private ownAccess: Access | undefined;
   private readonly coverage: TagCoverage;
   private readonly target: CommandTarget<InputAt<Schemas>>;
 
@@ -93,6 +97,15 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     this.catalog = events.catalog;
     this.coverage = TagCoverage.of(context);
     this.target = { producer, context, form: events.catalog as CommandTarget<InputAt<Schemas>>['form'], defaults };
+  }
+
+  /** See {@link FlotillaClient.access}. A permission refuses a template, which would grant every value. */
+  get access(): Access {
+    if (this.ownAccess === undefined) {
+      this.ownAccess = new Access(this.context);
+      this.ownAccess.checkGlob = (glob, field) => refuseTemplate(this.catalog, glob, field);
+    }
+    return this.ownAccess;
   }
 
   /** Returns a typed client for another stream. Close it separately. See {@link FlotillaClient.forStream}. */
@@ -244,6 +257,17 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     return new RecurringSchedule(this.context, name, this.formOf());
   }
 
+  /** The channel's filter may use templates. See {@link FlotillaClient.channel}. */
+  channel(name: string): Channel {
+    checkText(name, 'name');
+    return new Channel(this.context, name, this.catalog);
+  }
+
+  /** The webhook's filter may use templates. It sends events as they are stored. See {@link FlotillaClient.webhook}. */
+  webhook(name: string): Webhook {
+    return new Webhook(this.context, name, this.catalog);
+  }
+
   /** Lists the namespaces that match a glob or template. See {@link FlotillaClient.namespaces}. */
   namespaces(glob?: string, options?: NamespacesOptions): AsyncGenerator<NamespaceSummary, void, undefined> {
     return this.client.namespaces(typeof glob === 'string' ? globOf(this.catalog, glob) : glob, options);
@@ -309,6 +333,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
         this.target,
         (given as AggregateDefinition<string, unknown>).modelOf(initial, this.catalog, this.coverage),
       );
+    refuseTemplate(this.catalog, given, 'aggregate');
     const of = this.catalog.plainTerms(given);
     const model = {
       of,
@@ -347,6 +372,11 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const { context, catalog } = this;
     const terms = catalog.plainTerms(selector as ErasureSelector);
     return await erase(context, terms, options, (signal) => requireErasable(context, catalog, terms, signal));
+  }
+
+  /** @internal */
+  protected override schemaGlobOf(pattern: string): string {
+    return globOf(this.catalog, pattern);
   }
 
   private eventsOf<Glob extends string>(options: ReadOptions): TypedEvents<EventAt<Schemas, Glob>> {

@@ -1,5 +1,4 @@
-import type { Access } from '../access.js';
-import type { Channel, ChannelInfo } from '../channel.js';
+import type { ChannelInfo } from '../channel.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { ErasedRanges, Erasure } from '../erasure.js';
 import type { GroupInfo } from '../groups/group-info.js';
@@ -17,11 +16,10 @@ import type { ReadOptions } from '../read/read-options.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
 import type { RecurringInfo } from '../recurring.js';
 import type { ScheduledOptions, ScheduledState } from '../schedule.js';
-import type { Webhook, WebhookInfo } from '../webhook.js';
+import type { WebhookInfo } from '../webhook.js';
 
 /** The members of FlotillaClient that a typed client delegates to. Importing the class would create a cycle. */
 export interface UntypedClient {
-  readonly access: Access;
   readonly writable: boolean;
   forStream(stream: string): { typed(events: never): unknown };
   withMetadata(metadata: NonNullable<EventInput['metadata']>): { typed(events: never): unknown };
@@ -48,9 +46,7 @@ export interface UntypedClient {
   deleteImport(name: string, options?: CallOptions): Promise<void>;
   groups(options?: PageOptions): Promise<GroupInfo[]>;
   projections(options?: CallOptions): Promise<ProjectionInfo[]>;
-  channel(name: string): Channel;
   channels(options?: PageOptions): Promise<ChannelInfo[]>;
-  webhook(name: string): Webhook;
   webhooks(options?: PageOptions): Promise<WebhookInfo[]>;
   close(): Promise<void>;
 }

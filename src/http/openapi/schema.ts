@@ -1,5 +1,5 @@
 import { findWord, invalidArgument, parseBoolean } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
+import { excerpt, literalParameterOf } from '../../event/index.js';
 
 type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
 
@@ -105,6 +105,15 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
   }
   schema.checkTogether?.(value, field);
   warn?.(schema.warningOf?.(value));
+  if (properties !== undefined) warn?.(templateWarning(value));
+}
+
+/** The warning about a template in a pattern, or in the keys of a valid object that hold patterns. */
+export function templateWarning(terms: unknown): string | undefined {
+  return (
+    literalParameterOf(terms, '') &&
+    'a component such as {id} matches only that text; use a glob with * for any value, or with [{]id} for the text'
+  );
 }
 
 function fieldPath(field: string, key: string): string {
@@ -148,7 +157,7 @@ export type Parameters = Readonly<Record<string, Schema>>;
 export type QueryOf<P> = Partial<ValuesOf<P>>;
 
 /** Throws INVALID_ARGUMENT, naming the parameter, if one is unknown or invalid. */
-export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams): QueryOf<P> {
+export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams, warn?: Warn): QueryOf<P> {
   const values: Record<string, unknown> = {};
   for (const name of new Set(query.keys())) {
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
@@ -161,6 +170,7 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
     const value = schema.type === 'array' ? texts : converted(schema, texts[0] ?? '');
     values[name] = check(schema, value, name);
   }
+  warn?.(templateWarning(values));
   return values as QueryOf<P>;
 }
 

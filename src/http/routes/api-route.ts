@@ -35,7 +35,8 @@ export function apiRoute<
   const run: Route['run'] = async (request) => {
     if (isQueryOnly) await request.body.requireEmpty(Object.keys(parameters));
     else if (method === 'DELETE' && description.body === undefined) await request.body.refuseDryRun();
-    const result: unknown = await handle(request as Request<NamesIn<Path>>, parseQuery(parameters, request.query));
+    const query = parseQuery(parameters, request.query, request.warn);
+    const result: unknown = await handle(request as Request<NamesIn<Path>>, query);
     return result instanceof TypedResponse ? result.encoded : json(200, result);
   };
   return { method, path, operation: { call: entry.rpc, ...description }, run };

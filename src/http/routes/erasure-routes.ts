@@ -1,7 +1,7 @@
 import { CounterSet } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
-import { ancestorsIn, type proto } from '../../wire/index.js';
+import { ancestorsIn, type proto, skippedEventsWarning } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
@@ -39,9 +39,10 @@ export function erasureRoutes({ erasures }: Service): Route[] {
       ERASURES,
       OPERATIONS.erase,
       { summary: 'Permanently erase events', response: responses.ERASED, body: { [JSON_TYPE]: ERASE } },
-      async ({ caller, names: { stream }, body }) => {
+      async ({ caller, names: { stream }, body, warn }) => {
         const request = await body.json(ERASE);
-        const { erasure, backup } = await erasures.erase(caller, { stream, ...request });
+        const { erasure, backup, skippedEvents } = await erasures.erase(caller, { stream, ...request });
+        if (skippedEvents) warn(skippedEventsWarning(skippedEvents));
         const { events, copies } = erasure;
         return request.dryRun === true ? { events, copies, backup } : { ...erasureToJson(erasure), backup };
       },

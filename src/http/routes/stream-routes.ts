@@ -3,11 +3,11 @@ import { excerpt, formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
-import { ancestorsIn } from '../../wire/index.js';
+import { ancestorsIn, misspelledKeywordIn } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
+import { type Schema, templateWarning, type ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
 import type { Route } from './route.js';
 import { created, streamedList, type TypedResponse } from './typed-response.js';
@@ -26,9 +26,24 @@ const CHANGES = {
   type: 'object',
   properties: {
     ...SETTINGS,
-    schemas: { type: 'object', description: 'JSON Schemas by glob; null removes one', additionalProperties: {} },
+    schemas: {
+      type: 'object',
+      description: 'JSON Schemas by glob; null removes one',
+      additionalProperties: {},
+      warningOf: schemasWarning,
+    },
   },
 } as const satisfies Schema;
+
+function schemasWarning(schemas: Readonly<Record<string, unknown>>): string | undefined {
+  for (const [glob, schema] of Object.entries(schemas).slice(0, LIMITS.eventSchemas)) {
+    const intended = misspelledKeywordIn(schema)?.intended;
+    if (intended !== undefined) return `schemas: an unknown keyword is ignored; did you mean '${intended}'?`;
+    const warning = schema === null ? undefined : templateWarning(glob);
+    if (warning !== undefined) return warning;
+  }
+  return undefined;
+}
 
 const NEW_STREAM = {
   type: 'object',

@@ -52,6 +52,8 @@ const REQUEST_CHECKS: TermChecks<EraseRequest> = {
 
 export interface ErasureResponse {
   readonly erasure: proto.Erasure;
+  /** @internal Absent if there are none, or if the leader is older than 0.5.0. */
+  readonly skippedEvents?: number;
   /** @internal */
   readonly backup?: proto.BackupPurge | undefined;
   readonly incarnation: string;
@@ -118,7 +120,7 @@ export class ErasureUseCases {
 
   constructor(streams: Streams, dispatcher: Dispatcher, view: () => ClusterView, copies?: QuarantinedCopies) {
     this.eraseAtLeader = dispatcher.register(OPERATIONS.erase, async (context, request: EraseRequest) => ({
-      erasure: await erase(context, request),
+      ...(await erase(context, request)),
       incarnation: context.stream.group.incarnation,
       holders: holdersOf(context.stream, view()),
     }));
@@ -208,7 +210,10 @@ export class ErasureUseCases {
   }
 }
 
-async function erase({ stream, caller }: StreamContext, request: EraseRequest): Promise<proto.Erasure> {
+async function erase(
+  { stream, caller }: StreamContext,
+  request: EraseRequest,
+): Promise<Omit<ErasureResponse, 'incarnation'>> {
   const { incarnation = '', reason = '', maxEvents } = request;
   const selector = compileErasureSelector(request);
   if (Buffer.byteLength(reason) > LIMITS.erasureReasonBytes)
@@ -216,10 +221,15 @@ async function erase({ stream, caller }: StreamContext, request: EraseRequest): 
   requireIncarnation(stream, incarnation);
   const account = caller.principal;
   await stream.index.admit(FORWARDABLE);
-  if (request.dryRun !== true) return toProto(await stream.eraser.erase({ selector, account, reason, maxEvents }));
+  // Counted first, so that a failure cannot hide the outcome of the erasure.
+  const skippedEvents = await stream.eraser.countSkipped(selector, request.filter ?? {});
+  const skipped = skippedEvents > 0 && { skippedEvents };
+  if (request.dryRun !== true)
+    return { erasure: toProto(await stream.eraser.erase({ selector, account, reason, maxEvents })), ...skipped };
   const counts = await stream.eraser.count(selector);
   requireAtMost(maxEvents, counts.events);
-  return { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
+  const erasure = { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
+  return { erasure, ...skipped };
 }
 
 async function list(stream: Stream, before: number): Promise<proto.ListErasuresResponse> {

@@ -9,7 +9,7 @@ import {
   recurringErasure,
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { type ErasureSelector, requireAtMost } from '../../wire/index.js';
+import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../wire/index.js';
 import type { Consumers } from '../consumers/consumers.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../event-lookup.js';
@@ -71,6 +71,12 @@ export class Eraser {
       for await (const { length } of selection.copies([1, end])) counts.copies += length;
       return counts;
     });
+  }
+
+  /** @internal Counts the events that the selector's globs appear to cover, but do not match. */
+  async countSkipped(selector: ErasureSelector, terms: FilterTerms): Promise<number> {
+    if (selector.ids !== undefined || skippedByGlobs(terms).next().done) return 0;
+    return await this.exclusively(async () => (await this.select(selector)).countOthers(skippedByGlobs(terms)));
   }
 
   /**

@@ -1,4 +1,4 @@
-import { CounterSet, counter } from '../../base/index.js';
+import { CounterSet, counter, LIMITS } from '../../base/index.js';
 import { ANY_NAMESPACE, type Event, NAME_END, type NamespaceFilter } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
@@ -93,6 +93,20 @@ export class ErasureSelection {
     let count = 0;
     for await (const { length } of this.events()) count += length;
     return count;
+  }
+
+  /** Counts the events that match one of the filters but not the selector, up to a limit. */
+  async countOthers(filters: Iterable<Filter>): Promise<number> {
+    const found = new Set<number>();
+    for (const filter of filters) {
+      if (this.log.slices.isDue) await this.log.slices.next();
+      for await (const { events } of scanLog(this.log, filter, [1, this.end]))
+        for (const event of events) {
+          if (!this.matcher.selects(event)) found.add(event.id.counter);
+          if (found.size === LIMITS.skippedEvents) return found.size;
+        }
+    }
+    return found.size;
   }
 
   /**

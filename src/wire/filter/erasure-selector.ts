@@ -6,6 +6,7 @@ import {
   type EventId,
   isEmptyItem,
   itemsWith,
+  literalParameterOf,
   optionOfType,
   parseEventId,
   type QueryItem,
@@ -32,9 +33,16 @@ const FILTER_CHECKS: TermChecks<FilterTerms> = {
   ...ITEM_CHECKS,
   anyOf: itemsWith(ITEM_CHECKS),
   where: checkRestriction,
-  exclude: checkList,
+  exclude: checkExclusions,
   ignoreCase: optionOfType('boolean'),
 };
+
+/** Refuses a template, which would exclude nothing, so that the events it was meant to keep would be erased. */
+export function checkExclusions(value: unknown, field: string): void {
+  checkList(value, field);
+  const problem = literalParameterOf(value, field);
+  if (problem !== undefined) throw invalidArgument(problem);
+}
 
 /** The keys that erasures in a stream and in a backup share, for `checkSelection`. */
 export const ERASURE_CHECKS: TermChecks<Record<keyof ErasureTerms | 'stream' | 'dryRun' | 'maxEvents', unknown>> = {

@@ -1,0 +1,66 @@
+/** Describes the events that a glob appears to cover, but does not match. */
+import { LIMITS } from '../../base/index.js';
+import {
+  compileNamespaces,
+  DEFAULT_GLOB,
+  globListsOf,
+  isLiteralGlob,
+  type NamespaceFilter,
+  type NamespaceTerms,
+  narrowed,
+  type QueryItem,
+} from '../../event/index.js';
+import { compileFilter, type Filter, type FilterTerms } from './filter.js';
+
+/** It does not quote the selector, which can hold personal data. */
+export function skippedEventsWarning(count: number): string {
+  const events = count === 1 ? '1 event' : `${count === LIMITS.skippedEvents ? 'at least ' : ''}${count} events`;
+  return (
+    `the erasure leaves out ${events}, because a glob such as /a/** matches neither /a itself ` +
+    'nor components that start with a dot; select by subtree to include them'
+  );
+}
+
+/** Returns `/a` for a glob that selects the namespaces below it. */
+export function parentOfGlob(glob: string): string | undefined {
+  return (/^(.*[^/])\/\*\*(?:\/\*)?$/.exec(glob) ?? /^(.*[^/*])\/\*$/.exec(glob))?.[1];
+}
+
+/**
+ * Yields filters for the events that would match if globs included their parents and components with a leading dot.
+ * The filters can overlap, and another item of the query may select their events.
+ */
+export function* skippedByGlobs(terms: FilterTerms): Generator<Filter, void, undefined> {
+  const { anyOf = [], ignoreCase } = terms;
+  const anywhere = { globs: [DEFAULT_GLOB], subtrees: [], templates: [] };
+  const skippedBy = ({ globs, subtrees, templates }: QueryItem, others: FilterTerms): Filter[] => {
+    const skipped = skippedNamespaces({ globs, subtrees, templates, ignoreCase });
+    if (skipped === undefined) return [];
+    const filter = compileFilter(others);
+    return [{ ...filter, namespaces: narrowed(skipped, filter.namespaces) }];
+  };
+  yield* skippedBy(terms, { ...terms, ...anywhere, globs: [] });
+  for (const item of anyOf) yield* skippedBy(item, { ...terms, anyOf: [{ ...item, ...anywhere }] });
+}
+
+function skippedNamespaces(terms: NamespaceTerms): NamespaceFilter | undefined {
+  const { globs: given = [], templates = [], ignoreCase } = terms;
+  const globs = [...given, ...templates]
+    .filter((glob) => !isLiteralGlob(glob) && glob !== DEFAULT_GLOB)
+    .slice(0, LIMITS.filterTerms)
+    .flatMap((glob) => [glob, parentOfGlob(glob) ?? []].flat());
+  if (globs.length === 0) return undefined;
+  const selected = compileNamespaces(terms);
+  const wider = compileNamespaces({ globs, ignoreCase });
+  const undotted = compileNamespaces({ globs: globs.map(withoutLeadingDots), ignoreCase });
+  return {
+    prefixes: wider.prefixes,
+    globLists: () => globListsOf(wider),
+    matches: (name) => !selected.matches(name) && undotted.matches(withoutLeadingDots(name)),
+  };
+}
+
+/** Wildcards match the substitute, and no namespace contains it. */
+function withoutLeadingDots(text: string): string {
+  return text.replaceAll('/.', '/\x01');
+}
