@@ -10,14 +10,16 @@ export const DEFINITION_LIMITS = {
   definitionSamples: 16,
   /** A migration validates this many of the oldest events of a changed kind, and as many of the newest. */
   migrationSampleEvents: 250,
-  /** A client looks for a missing tag in this many of the oldest unchecked events, and as many of the newest. */
+  /** A node returns this many of a kind's events without a tag. */
+  untaggedEvents: 100,
+  /** For a client's first check, it adds this many of the kind's oldest events, and as many of the newest. */
+  tagValueSamples: 8,
+  /** Each of those searches ends early after reading this much. */
+  tagSearchBytes: 2 * 1024 * 1024,
+  /** The pairs of a kind and a tag that one call checks. */
+  tagQueries: 32,
+  /** If the node's search is not enough, a client reads this many of the oldest events, and as many of the newest. */
   tagCheckEvents: 1000,
-  /** The events in between are checked in pages of the same size. Each pause lasts this many times its page. */
-  tagScanPauseFactor: 30,
-  /** The number of pairs of a kind and a tag that can wait for that check. */
-  tagScanWatches: 1024,
-  /** A closing client checks this many of the remaining pages. */
-  tagScanClosingPages: 10,
   /** A client remembers its latest read of this many tags, to check the conditions that rely on them. */
   rememberedTagReads: 1024,
   /** Each end of a sample stops early after this much data. */

@@ -1,11 +1,19 @@
 import type { Handlers } from '../rpc/index.js';
 import type { Service } from '../service/index.js';
-import type { proto } from '../wire/index.js';
+import { eventToProto, type proto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/definition_service.proto. */
 export function definitionHandlers({ definitions }: Service): Handlers<typeof proto.DefinitionServiceDefinition> {
   return {
     listDefinitions: async (request, { caller }) => ({ definitions: await definitions.list(caller, request) }),
     recordDefinitions: (request, { caller }) => definitions.record(caller, request).then(() => ({})),
+    sampleTags: async (request, { caller, signal }) => {
+      const found = await definitions.sampleTags(caller, request, signal);
+      const samples = found.samples.map((each) => ({
+        ...each,
+        events: each.events.map((event) => eventToProto(event)),
+      }));
+      return { ...found, samples };
+    },
   };
 }

@@ -223,6 +223,7 @@ export const FEATURES = {
   deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },
   sparseCheckpoints: { version: VERSION_7, name: 'deleting the checkpoints of old segments' },
+  tagSamples: { version: VERSION_7, name: 'searching for events without a tag' },
   // Earlier releases would take too long to apply the progress of that many jobs.
   unloadedJobs: { version: VERSION_7, name: 'leaving the content of waiting jobs in the log' },
   webhookErrorErasure: { version: VERSION_7, name: 'erasing the errors of webhook attempts' },

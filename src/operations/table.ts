@@ -516,6 +516,16 @@ export const OPERATIONS = {
     growsWithHistory: false,
     requires: [FEATURES.definitions],
   },
+  // The handler checks the cluster version, because `requires` would make each caller wait for an upgrade.
+  sampleTags: {
+    rpc: 'DefinitionService/SampleTags',
+    relayName: 'definitions.sampleTags',
+    permission: 'read',
+    scoped: true,
+    runsOn: 'replica',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   recordDefinitions: {
     rpc: 'DefinitionService/RecordDefinitions',
     relayName: 'definitions.record',

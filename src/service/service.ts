@@ -138,7 +138,7 @@ export class Service {
     const catalogue = new Catalogue(streams, dispatcher, view);
     this.streams = new StreamUseCases({ streams, readResources, dispatcher, catalogue });
     this.groups = new GroupUseCases({ streams, readResources, dispatcher, admission: this.admission, ...observer });
-    this.definitions = new DefinitionUseCases(streams, dispatcher);
+    this.definitions = new DefinitionUseCases(streams, dispatcher, readResources);
     this.imports = new ImportUseCases(dispatcher, this.admission, readResources);
     this.channels = new ChannelUseCases(streams, dispatcher);
     this.tags = new TagUseCases(dispatcher);

@@ -332,6 +332,9 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   const definition = { template: '/a/{id}', version: 1, compatibleSince: 1, fingerprints: ['first'], tags };
   await node.call('recordDefinitions', { definitions: [node.message('Definition', definition)] });
   await node.call('listDefinitions');
+  // Added in 0.5.0.
+  if (node.service.definitions.sampleTags !== undefined)
+    await node.call('sampleTags', { queries: [{ glob: '/a/*', tagName: 'order', after: '' }] });
   await node.call('appendToImport', { name: 'old', revision: 'first', cursor: '1', events: [newEvent(node)] });
   for (const method of ['listImports', 'listImportRanges', 'deleteImport']) await node.call(method, { name: 'old' });
   const name = 'nightly';

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import type { EventInput, FlotillaClient, FlotillaError, ReadOptions } from '../../src/client/index.js';
+import { fetchTagSamples } from '../../src/client/migration/tag-samples.js';
 import { CONDITION_TERMS } from '../../src/client/produce/append-options.js';
 import { Purger } from '../../src/stream/erasure/purger.js';
 import { EventIndex } from '../../src/stream/event-index/index.js';
@@ -60,6 +61,7 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
     const options: object = { [CONDITION_TERMS]: [{ globs: [`/people/${name}`] }] };
     return failsWith('CONDITION_FAILED', client.append([{ namespace: '/claims' }], options));
   }),
+  tagSample: (client) => fetchTagSamples(Reflect.get(client, 'context'), [{ glob, tagName: 'email' }]),
   namespaces: (client) => toArray(client.namespaces('**')),
   trace: (client) => client.trace(ROOT),
   scheduled: (client) => toArray(client.scheduled()),
@@ -86,7 +88,7 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
 };
 
 /** These members of the view return only positions, which an erasure does not change. */
-const POSITIONS = ['constructor', 'tail', 'hasPostingsOf', 'recordWithKey', 'untaggedRecords'];
+const POSITIONS = ['constructor', 'tail', 'unconvertedThrough', 'hasPostingsOf', 'recordWithKey', 'untaggedRecords'];
 
 async function failsWith(code: string, call: Promise<unknown>): Promise<boolean> {
   return await call.then(

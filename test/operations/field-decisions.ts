@@ -167,6 +167,8 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ListImportRangesRequest: { target: 'stream', checked: 'name', narrows: 'from_index' },
   DeleteImportRequest: { target: 'stream', unrestricted: 'name' },
   ListDefinitionsRequest: { target: 'stream' },
+  SampleTagsRequest: { target: 'stream', position: 'incarnation', checked: 'queries' },
+  TagQuery: { checked: 'glob', narrows: 'tag_name after' },
   RecordDefinitionsRequest: { target: 'stream', unrestricted: 'incarnation definitions' },
   Definition: {
     unrestricted:

@@ -102,6 +102,13 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   listImports: PLAIN,
   listImportRanges: NAMED,
   listDefinitions: PLAIN,
+  sampleTags: {
+    'common kind': call({ queries: [{ glob: '/orders/*/placed', tagName: 'customer' }] }),
+    'rare kind': call({ queries: [{ glob: RARE, tagName: 'customer' }] }),
+    'absent kind': call({ queries: [{ glob: '/orders/*/disputed', tagName: 'customer' }] }),
+    'absent tag': call({ queries: [{ glob: COMMON, tagName: 'coupon' }] }),
+    'after an id': call(({ middle }) => ({ queries: [{ glob: COMMON, tagName: 'coupon', after: middle.id }] })),
+  },
   getChannel: NAMED,
   listChannels: PLAIN,
   getWebhook: NAMED,

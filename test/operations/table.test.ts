@@ -22,7 +22,7 @@ const PERMISSIONS = {
   read: 'getChannel getReplicaLag getStream listChannels',
   'read, any group': 'listStreams',
   'read, scoped': `getEvent getProjection getScheduled listDefinitions listNamespaces listProjections listScheduled read
-    listImportRanges saveSnapshot trace getRecurring listRecurring`,
+    listImportRanges sampleTags saveSnapshot trace getRecurring listRecurring`,
   'read, scoped, any group': 'listGroups',
   'read, scoped, named group': 'getGroup listJobs listParked',
   'consume, scoped': 'acquireProjection readChannel updateProjection',

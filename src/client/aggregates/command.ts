@@ -123,12 +123,14 @@ export class Command<In> {
     try {
       const waiting = this.contender.begin();
       if (waiting !== undefined) await waiting;
+      const checking = this.checkTags();
+      // The check runs during the load. Its result does not matter if the load fails or finds a receipt.
+      checking?.catch(() => undefined);
       const earlier = await this.begin();
       if (earlier !== undefined) return await this.repeated(earlier);
       // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
       // Another client may have done the read.
       for (const { history } of this.loads) this.target.context.incarnation.observe(history.incarnation);
-      const checking = this.checkTags();
       if (checking !== undefined) await checking;
       for (;;) {
         const attempt = await this.attempt();
@@ -180,6 +182,7 @@ export class Command<In> {
       checkNewEvents(
         this.loads.map(({ reader }) => reader.fold.model),
         events,
+        (event) => this.loads.some((load) => load.selectsAny([event])),
       );
     } catch (error) {
       return { kind: 'failed', error };

@@ -61,13 +61,20 @@ export interface Model<State, Out> {
   readonly newEventsCheck?: NewEventsCheck | undefined;
 }
 
+/** Whether any aggregate of a command selects an event. */
+export type IsSelected = (event: NewEvent) => boolean;
+
 export interface NewEventsCheck {
   /** Throws or warns if a command appends events that later loads with these filters should see, but would not. */
-  check(events: readonly NewEvent[], filters: readonly proto.Filter[]): void;
+  check(events: readonly NewEvent[], filters: readonly proto.Filter[], isSelected: IsSelected): void;
 }
 
 /** Runs each check once, with the filters of all of a command's aggregates that share it. */
-export function checkNewEvents(models: readonly Model<unknown, unknown>[], events: readonly NewEvent[]): void {
+export function checkNewEvents(
+  models: readonly Model<unknown, unknown>[],
+  events: readonly NewEvent[],
+  isSelected: IsSelected,
+): void {
   for (const [at, { newEventsCheck }] of models.entries()) {
     if (newEventsCheck === undefined || models.findIndex((each) => each.newEventsCheck === newEventsCheck) < at)
       continue;
@@ -75,6 +82,7 @@ export function checkNewEvents(models: readonly Model<unknown, unknown>[], event
     newEventsCheck.check(
       events,
       sharing.flatMap(({ checkedFilter }) => checkedFilter ?? []),
+      isSelected,
     );
   }
 }

@@ -10,9 +10,9 @@ import type { EventKind } from '../typed/event-kind.js';
 import { tracedParameter } from '../typed/tag-trace.js';
 import { tagOf } from '../typed/tag-values.js';
 import { warnOnce } from '../warnings.js';
+import { migratedThrough } from './migrated-through.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { derive, eventsAfter, forEachKind, nameOfTag, underivableTag } from './stored-events.js';
-import { TagCoverage } from './tag-coverage.js';
 import { tagSelections } from './tag-selection.js';
 
 /** A range of ids in which an earlier erasure found that no event of a kind lacks a tag. */
@@ -54,8 +54,9 @@ export async function requireErasable(
       const recorded = definitions.get(kind.template.glob);
       const positions: string[] = [];
       for (const name of names) {
-        const watch = TagCoverage.of(context).watchOf(kind, name);
-        positions.push((await watch?.migratedThrough(recorded, signal)) ?? recorded?.checkedThrough ?? '');
+        const isDerived = kind.mayDerive(name) || recorded?.tags.some((tag) => tag.name === name && !tag.removed);
+        const through = isDerived ? migratedThrough(context, kind, name, recorded, signal) : recorded?.checkedThrough;
+        positions.push((await through) ?? '');
       }
       // A migration that accepts invalid events passes them without adding tags.
       const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');

@@ -41,6 +41,10 @@ export function missingTags(kind: EventKind, event: Event): readonly string[] {
   return derived.kind === 'valid' ? derived.missing : [];
 }
 
+export function lacksTag(kind: EventKind, event: Event, name: string): boolean {
+  return missingTags(kind, event).some((tag) => nameOfTag(tag) === name);
+}
+
 /** Describes an event that lacks a tag, if the definition fails on it and so cannot tell whether it should have one. */
 export function underivableTag(kind: EventKind, event: Event, name: string): string | undefined {
   if (event.tags.some((tag) => nameOfTag(tag) === name)) return undefined;
@@ -87,20 +91,15 @@ export async function* eventsAfter(
   }
 }
 
-/**
- * Reads up to `limit` of a kind's oldest events after an id, and then as many of its newest. `onSkipped` gets the
- * exclusive bounds of the rest.
- */
+/** Reads up to `limit` of a kind's oldest events after an id, and then as many of its newest. */
 export async function* sampleAfter(
   context: ClientContext,
   kind: EventKind,
   after: string,
   options: ReadOptions & { readonly limit: number },
-  onSkipped?: (after: string, before: string) => void,
 ): AsyncGenerator<Event, void, undefined> {
   let from = after;
   for (const backwards of [false, true]) {
-    const start = from;
     let [count, bytes] = [0, 0];
     for await (const events of eventsAfter(context, from, { glob: kind.template.glob, backwards, ...options })) {
       for (const event of events) {
@@ -112,7 +111,6 @@ export async function* sampleAfter(
       if (bytes > LIMITS.sampleBytes) break;
     }
     if ((count < options.limit && bytes <= LIMITS.sampleBytes) || from === options.endAt) return;
-    if (backwards) onSkipped?.(start, from);
   }
 }
 

@@ -8,7 +8,7 @@ import type { EventKind } from '../typed/event-kind.js';
 import { OutdatedReads } from './outdated-reads.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { forEachKind, nameOfTag } from './stored-events.js';
-import { TagScan } from './tag-scan.js';
+import { fetchTagSamples } from './tag-samples.js';
 import { tagSelections } from './tag-selection.js';
 import { type FetchDefinitions, TagWatch } from './tag-watch.js';
 
@@ -23,7 +23,6 @@ export class TagCoverage {
   private readonly aggregates = new WeakMap<EventCatalog, TagCheck | undefined>();
   /** The watches that were used without a check. One follows shortly, even if there is no further use. */
   private readonly deferred = new Set<TagWatch>();
-  private readonly scan = new TagScan();
   private timer: NodeJS.Timeout | undefined;
   private background: Promise<void> | undefined;
   private isWatching = false;
@@ -43,8 +42,8 @@ export class TagCoverage {
     const coverage = COVERAGES.get(context);
     const checking = coverage?.checkDeferred();
     const comparing = OutdatedReads.check(context);
-    if ((checking ?? comparing) === undefined && coverage?.scan.isIdle !== false) return undefined;
-    return briefly(Promise.all([checking, comparing]).then(() => coverage?.scan.finish()));
+    if ((checking ?? comparing) === undefined) return undefined;
+    return briefly(Promise.all([checking, comparing]));
   }
 
   /** Returns undefined unless the plain terms of a filter or a condition select by a derived tag. */
@@ -76,11 +75,11 @@ export class TagCoverage {
     for (const kind of kinds) for (const watch of this.watches.get(kind)?.values() ?? []) watch?.reset();
   }
 
-  watchOf(kind: EventKind, name: string): TagWatch | undefined {
+  private watchOf(kind: EventKind, name: string): TagWatch | undefined {
     const byName = this.watches.get(kind) ?? new Map<string, TagWatch | undefined>();
     if (name === '' || byName.has(name)) return byName.get(name);
     if (byName.size === LIMITS.definitionTags) byName.clear();
-    const watch = kind.mayDerive(name) ? new TagWatch(this.context, kind, name) : undefined;
+    const watch = kind.neverDerives(name) ? undefined : new TagWatch(this.context, kind, name);
     this.watches.set(kind, byName.set(name, watch));
     this.isWatching = true;
     return watch;
@@ -98,7 +97,9 @@ export class TagCoverage {
 
   private requireComplete(watches: readonly TagWatch[], signal: AbortSignal | undefined): Promise<void> | undefined {
     if (this.start(watches, true) === undefined && watches.every(({ isSettled }) => isSettled)) return undefined;
-    return abortable(Promise.all(watches.map(({ checking }) => checking)), signal, 'CANCELLED').then(() => {
+    const checks = Promise.all(watches.map(({ checking }) => checking));
+    const waiting: Promise<unknown> = watches.some(({ mayRefuse }) => mayRefuse) ? checks : briefly(checks);
+    return abortable(waiting, signal, 'CANCELLED').then(() => {
       for (const watch of watches) watch.throwIfIncomplete();
     });
   }
@@ -134,16 +135,8 @@ export class TagCoverage {
 
   private check(due: readonly TagWatch[]): Promise<void> {
     for (const watch of due) this.deferred.delete(watch);
-    let definitions: ReturnType<FetchDefinitions> | undefined;
-    const fetchOnce: FetchDefinitions = () => {
-      definitions ??= definitionsByGlob(this.context);
-      return definitions;
-    };
-    const checking = forEachKind(due, (watch) => watch.check(fetchOnce)).then(() => {
-      for (const watch of due) {
-        watch.checking = undefined;
-        this.scan.add(watch);
-      }
+    const checking = checkAll(this.context, due).then(() => {
+      for (const watch of due) watch.checking = undefined;
       return OutdatedReads.check(this.context);
     });
     for (const watch of due) watch.checking = checking;
@@ -151,7 +144,27 @@ export class TagCoverage {
   }
 }
 
-async function briefly(checking: Promise<void>): Promise<void> {
+/** Makes one call, unless the samples need several responses. Never rejects. */
+async function checkAll(context: ClientContext, watches: readonly TagWatch[]): Promise<void> {
+  let definitions: ReturnType<FetchDefinitions> | undefined;
+  const fetchOnce: FetchDefinitions = () => {
+    definitions ??= definitionsByGlob(context);
+    return definitions;
+  };
+  const waiting = [...watches];
+  try {
+    while (waiting.length > 0) {
+      const queries = waiting.map((watch) => watch.begin());
+      const samples = await fetchTagSamples(context, queries);
+      const answered = waiting.splice(0, (samples ?? waiting).length);
+      await forEachKind([...answered.entries()], ([at, watch]) => watch.end(samples?.[at], fetchOnce));
+    }
+  } catch (error) {
+    for (const watch of waiting) watch.fail(error);
+  }
+}
+
+async function briefly(checking: Promise<unknown>): Promise<void> {
   const done = new AbortController();
   await Promise.race([checking, pause(LIMITS.tagCheckWaitMs, [done.signal])]);
   done.abort();

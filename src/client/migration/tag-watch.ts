@@ -1,20 +1,19 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import type { ReadStarted } from '../read/read-options.js';
 import type { EventKind } from '../typed/event-kind.js';
 import { warnOnce } from '../warnings.js';
-import { derivationsOf, hasNewUpcast } from './fingerprints.js';
-import { definitionsByGlob } from './recorded-definitions.js';
-import { eventsAfter, missingTags, nameOfTag, sampleAfter, underivableTag } from './stored-events.js';
+import { migratedThrough, recordedThrough } from './migrated-through.js';
+import { eventsAfter, lacksTag, nameOfTag, sampleAfter, underivableTag } from './stored-events.js';
+import { fetchTagSamples, type TagSample } from './tag-samples.js';
 
 export type FetchDefinitions = () => Promise<ReadonlyMap<string, proto.Definition>>;
 
-type State =
-  | { readonly kind: 'unknown' | 'denied' }
-  | { readonly kind: 'complete'; readonly through: string }
-  | { readonly kind: 'missing'; readonly message: string; readonly stopsCommands: boolean };
+type Finding =
+  | { readonly kind: 'checked'; readonly through: string }
+  | { readonly kind: 'missing'; readonly id: string };
 
 /** What one client knows about whether the stored events of one kind have one derived tag. */
 export class TagWatch {
@@ -23,15 +22,16 @@ export class TagWatch {
   private readonly context: ClientContext;
   private readonly kind: EventKind;
   private readonly name: string;
-  private state: State = { kind: 'unknown' };
+  private state: Finding | { readonly kind: 'unknown' | 'denied' } = { kind: 'unknown' };
+  /** The incarnation that `state` describes. */
+  private incarnation = '';
+  private recorded: proto.Definition | undefined;
+  /** The error of the last check, if that could have refused a command. */
+  private failure: FlotillaError | undefined;
   private uses = 0;
   private checkedMs = 0;
   /** Set if the client has read an event without the tag since the last check. */
   private suspectId: string | undefined;
-  /** The exclusive bounds of the events that the samples have skipped. */
-  private skipped: { after: string; before: string } | undefined;
-  /** A skipped event that lacked the tag. Each check reads it again, because a sample would not. */
-  private foundId: string | undefined;
 
   constructor(context: ClientContext, kind: EventKind, name: string) {
     this.context = context;
@@ -41,18 +41,26 @@ export class TagWatch {
 
   /** Whether a command can go ahead on what is known, while another call checks the newest events. */
   get isSettled(): boolean {
-    const { state } = this;
-    if (this.suspectId !== undefined) return false;
-    return state.kind === 'missing' ? !state.stopsCommands : state.kind !== 'unknown';
+    if (this.suspectId !== undefined || this.failure !== undefined) return false;
+    return this.state.kind === 'checked' || !this.mayRefuse;
   }
 
   /** Whether another check could give a first warning. */
   get mayWarn(): boolean {
-    return this.state.kind === 'complete' || this.state.kind === 'unknown';
+    return this.state.kind === 'checked' || this.state.kind === 'unknown';
   }
 
-  get needsScan(): boolean {
-    return this.skipped !== undefined && this.state.kind === 'complete';
+  get mayRefuse(): boolean {
+    return this.state.kind === 'unknown' || (this.state.kind !== 'denied' && this.isPending);
+  }
+
+  /** Whether the definition was recorded without the tag, and no migration has finished adding it. */
+  private get isPending(): boolean {
+    return this.recorded !== undefined && (this.recordedTag?.pending ?? true);
+  }
+
+  private get recordedTag(): proto.DefinitionTag | undefined {
+    return this.recorded?.tags.find(({ name }) => name === this.name);
   }
 
   /** Counts a use, and returns whether it should start a check. The gaps between checks double, up to a time limit. */
@@ -65,123 +73,143 @@ export class TagWatch {
 
   /** Takes note of an event that the application has read. Only a check can confirm that it still lacks the tag. */
   observe(event: Event): void {
-    if (this.state.kind !== 'complete' || this.suspectId !== undefined) return;
+    if (this.state.kind !== 'checked' || this.suspectId !== undefined) return;
     if (event.tags.some((tag) => nameOfTag(tag) === this.name)) return;
-    if (event.id > this.state.through && this.isMissingFrom(event)) this.suspectId = event.id;
+    if (event.id > this.state.through && lacksTag(this.kind, event, this.name)) this.suspectId = event.id;
   }
 
   /** Makes the next use start from the recorded definitions. */
   reset(): void {
     this.state = { kind: 'unknown' };
     this.uses = 0;
-    this.skipped = undefined;
-  }
-
-  throwIfIncomplete(): void {
-    if (this.state.kind === 'missing' && this.state.stopsCommands)
-      throw new FlotillaError('MIGRATION_NEEDED', `${this.state.message}. Nothing was appended`);
-  }
-
-  async check(fetchDefinitions: FetchDefinitions): Promise<void> {
-    try {
-      this.state = await this.nextState(fetchDefinitions);
-    } catch (error) {
-      // The application's own call reports an unavailable cluster. A caller that may not read has nothing to retry.
-      const isDenied = error instanceof FlotillaError && error.code === 'PERMISSION_DENIED';
-      if (isDenied) this.state = { kind: 'denied' };
-      else if (this.state.kind === 'complete') this.state = { kind: 'unknown' };
-    }
-    this.checkedMs = performance.now();
     this.suspectId = undefined;
   }
 
-  /** Checks one page of the skipped events. */
-  async scan(): Promise<void> {
-    const { context, kind, skipped } = this;
-    if (skipped === undefined) return;
-    const { glob } = kind.template;
-    const options = { glob, endBefore: skipped.before, limit: LIMITS.tagCheckEvents };
-    let [count, bytes] = [0, 0];
-    for await (const events of eventsAfter(context, skipped.after, options)) {
-      for (const event of events) {
-        bytes += event.data.byteLength;
-        if (kind.match(event.namespace) === undefined) continue;
-        this.warnIfUnderivable(event);
-        if (!this.isMissingFrom(event)) continue;
-        this.foundId = event.id;
-        this.state = this.reportMissing(event, (await definitionsByGlob(context)).get(glob));
-        this.skipped = undefined;
-        return;
+  throwIfIncomplete(): void {
+    if (this.state.kind === 'missing' && this.isPending)
+      throw new FlotillaError('MIGRATION_NEEDED', `${this.describeGap(this.state.id)}. Nothing was appended`);
+    if (this.failure !== undefined) throw this.failure;
+  }
+
+  /** Starts a check, and returns what to ask the node. */
+  begin(): proto.TagQuery {
+    if (this.state.kind !== 'unknown' && this.incarnation !== this.context.incarnation.first) this.reset();
+    return this.queryAfter(this.state.kind === 'checked' ? this.state.through : undefined);
+  }
+
+  /** Ends a check with the node's answer, which is undefined if the node is too old. Never rejects. */
+  async end(sample: TagSample | undefined, fetchDefinitions: FetchDefinitions): Promise<void> {
+    try {
+      const sampled = await (sample === undefined ? this.checkByReads(fetchDefinitions) : this.checkSample(sample));
+      const finding = sampled.kind === 'missing' ? sampled : ((await this.earlierGap()) ?? sampled);
+      if (finding.kind === 'missing') {
+        if (sample === undefined) this.recorded = (await fetchDefinitions()).get(this.kind.template.glob);
+        this.warnOfGap(finding.id);
       }
-      count += events.length;
-      skipped.after = events.at(-1)?.id ?? skipped.after;
-      if (bytes > LIMITS.sampleBytes) return;
+      this.state = finding;
+      this.incarnation = this.context.incarnation.first;
+      this.settle(undefined);
+    } catch (error) {
+      this.fail(error);
     }
-    if (count < options.limit && this.skipped?.before === options.endBefore) this.skipped = undefined;
   }
 
-  /** The id up to which a migration has added the values that this program derives, or empty. */
-  async migratedThrough(recorded: proto.Definition | undefined, signal?: AbortSignal): Promise<string> {
-    if (recorded === undefined || hasNewUpcast(this.kind, this.name, recorded.version)) return '';
-    const tag = recorded.tags.find(({ name }) => name === this.name);
-    if (!tag?.completeThrough || tag.derivation !== (derivationsOf(this.kind).get(this.name) ?? '')) return '';
-    // An equal derivation does not prove equal values, because the schema or another branch may have changed.
-    const options = { limit: LIMITS.definitionSamples, endAt: tag.completeThrough, signal };
-    for await (const event of sampleAfter(this.context, this.kind, '', options))
-      if (this.isMissingFrom(event)) return '';
-    return tag.completeThrough;
+  fail(error: unknown): void {
+    const failure = toFlotillaError(error);
+    // A caller that may not read has nothing to retry.
+    if (failure.code === 'PERMISSION_DENIED') this.state = { kind: 'denied' };
+    // A restore has lost the event at which the check continued.
+    if (failure.code === 'POSITION_MISMATCH') this.reset();
+    this.settle(this.mayRefuse ? failure : undefined);
   }
 
-  private async nextState(fetchDefinitions: FetchDefinitions): Promise<State> {
-    const { context, kind, state } = this;
-    const fetchRecorded = async () => (await fetchDefinitions()).get(kind.template.glob);
-    const { foundId: endAt } = this;
-    if (endAt !== undefined) {
-      const options = { glob: kind.template.glob, endAt, backwards: true, limit: 1 };
-      for await (const [event] of eventsAfter(context, '', options))
-        if (event?.id === endAt && this.isMissingFrom(event)) return this.reportMissing(event, await fetchRecorded());
-      this.foundId = undefined;
+  private settle(failure: FlotillaError | undefined): void {
+    this.failure = failure;
+    this.checkedMs = performance.now();
+    if (failure === undefined) this.suspectId = undefined;
+  }
+
+  private queryAfter(after: string | undefined): proto.TagQuery {
+    return { glob: this.kind.template.glob, tagName: this.name, after };
+  }
+
+  private async checkSample(first: TagSample): Promise<Finding> {
+    const { context, kind, name, state } = this;
+    this.recorded = first.definition;
+    const after = state.kind === 'checked' ? state.through : recordedThrough(kind, name, this.recorded);
+    let sample = first;
+    let gap = this.gapAmong(sample.events, after);
+    if (gap === undefined && state.kind !== 'checked' && after < (this.recordedTag?.completeThrough ?? '')) {
+      // The node has skipped the migrated events, but the migration ran another function.
+      [sample = first] = (await fetchTagSamples(context, [this.queryAfter('')])) ?? [];
+      gap = this.gapAmong(sample.events, after);
     }
-    const after = state.kind === 'complete' ? state.through : await this.migratedThrough(await fetchRecorded());
+    if (gap !== undefined) return gap;
+    // Events that rightly lack an optional tag can fill the page. Only a new tag is worth the cost of reading further.
+    const isNew = this.isPending && (this.recordedTag !== undefined || kind.mayDerive(name));
+    if (isNew && (sample.hasMore || sample.isUnindexed)) return await this.checkEnds(after);
+    return { kind: 'checked', through: sample.isUnindexed ? after : sample.endId };
+  }
+
+  private async checkByReads(fetchDefinitions: FetchDefinitions): Promise<Finding> {
+    const { context, kind, name, state } = this;
+    if (!kind.mayDerive(name)) return { kind: 'checked', through: '' };
+    if (state.kind === 'checked') return await this.checkEnds(state.through);
+    this.recorded = (await fetchDefinitions()).get(kind.template.glob);
+    return await this.checkEnds(await migratedThrough(context, kind, name, this.recorded));
+  }
+
+  /** Reads the oldest and the newest events after an id. */
+  private async checkEnds(after: string): Promise<Finding> {
     let through: string | undefined;
     const onStarted = ({ endId = '' }: ReadStarted): void => {
       through ??= endId;
     };
-    const onSkipped = (start: string, before: string): void => {
-      this.skipped ??= { after: start, before };
-      this.skipped.before = before;
-    };
     const options = { limit: LIMITS.tagCheckEvents, onStarted };
-    for await (const event of sampleAfter(context, kind, after, options, onSkipped)) {
-      this.warnIfUnderivable(event);
-      if (this.isMissingFrom(event)) return this.reportMissing(event, await fetchRecorded());
+    for await (const event of sampleAfter(this.context, this.kind, after, options)) {
+      const gap = this.gapAmong([event], after);
+      if (gap !== undefined) return gap;
     }
-    // The scan may have found an event meanwhile.
-    return this.foundId === undefined ? { kind: 'complete', through: through ?? after } : this.state;
+    return { kind: 'checked', through: through ?? after };
   }
 
-  private reportMissing({ id }: Event, recorded: proto.Definition | undefined): State {
-    const { context, kind, name } = this;
-    const tag = recorded?.tags.find((each) => each.name === name);
-    const stopsCommands = recorded !== undefined && (tag?.pending ?? true);
-    const message =
-      `stored ${kind.template.text} events, such as ${id}, lack the tag "${name}" that their definition ` +
-      `derives, so selecting by it misses them; run migrate() on the stream "${context.stream}" to add it`;
+  /** Reads an event again that was seen without the tag, because a sample need not include it. */
+  private async earlierGap(): Promise<Finding | undefined> {
+    const endAt = this.state.kind === 'missing' ? this.state.id : this.suspectId;
+    if (endAt === undefined) return undefined;
+    const options = { glob: this.kind.template.glob, endAt, backwards: true, limit: 1 };
+    for await (const events of eventsAfter(this.context, '', options))
+      if (events.length > 0) return this.gapAmong(events, endAt);
+    return undefined;
+  }
+
+  /** Also warns of the invalid events after an id. Earlier ones were accepted by a migration, or have been reported. */
+  private gapAmong(events: readonly Event[], after: string): Finding | undefined {
+    const { kind, name } = this;
+    for (const event of events) {
+      if (kind.match(event.namespace) === undefined) continue;
+      if (lacksTag(kind, event, name)) return { kind: 'missing', id: event.id };
+      const problem = event.id > after ? underivableTag(kind, event, name) : undefined;
+      if (problem !== undefined) this.warn(`selecting by a tag misses ${problem}`, 'invalid');
+    }
+    return undefined;
+  }
+
+  private warnOfGap(id: string): void {
+    const tag = this.recordedTag;
     // A gap after a later migration is a new one, and needs another warning.
-    const gap = tag?.pending === false ? tag.completeThrough : '';
-    warnOnce('FLOTILLA_MISSING_TAGS', message, `${context.incarnation.first} ${kind.template.glob} ${name} ${gap}`);
-    return { kind: 'missing', message, stopsCommands };
+    this.warn(this.describeGap(id), tag?.pending === false ? tag.completeThrough : '');
   }
 
-  private warnIfUnderivable(event: Event): void {
+  private warn(message: string, key: string): void {
     const { context, kind, name } = this;
-    const problem = underivableTag(kind, event, name);
-    if (problem === undefined) return;
-    const key = `invalid ${context.incarnation.first} ${kind.template.glob} ${name}`;
-    warnOnce('FLOTILLA_MISSING_TAGS', `selecting by a tag misses ${problem}`, key);
+    warnOnce('FLOTILLA_MISSING_TAGS', message, `${context.incarnation.first} ${kind.template.glob} ${name} ${key}`);
   }
 
-  private isMissingFrom(event: Event): boolean {
-    return missingTags(this.kind, event).some((tag) => nameOfTag(tag) === this.name);
+  private describeGap(id: string): string {
+    return (
+      `stored ${this.kind.template.text} events, such as ${id}, lack the tag "${this.name}" that their definition ` +
+      `derives, so selecting by it misses them; run migrate() on the stream "${this.context.stream}" to add it`
+    );
   }
 }

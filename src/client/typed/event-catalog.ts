@@ -75,7 +75,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   lacksTag(name: string): boolean {
     const { kinds, derivedNames } = this;
     if (derivedNames.has(name) || !kinds.some(({ hasTags }) => hasTags)) return false;
-    if (!kinds.some((kind) => kind.mayDerive(name))) return true;
+    if (kinds.every((kind) => kind.neverDerives(name))) return true;
     if (derivedNames.size < REMEMBERED_NAMES) derivedNames.add(name);
     return false;
   }

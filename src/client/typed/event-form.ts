@@ -48,7 +48,10 @@ export type TermForm = Pick<EventForm<unknown, never>, 'plainTerms'>;
 export interface TagCheck {
   /** Settles like `call`. */
   warnDuring<Result>(call: Promise<Result>): Promise<Result>;
-  /** For a command. Warns, or rejects with MIGRATION_NEEDED. Returns undefined if there is nothing to wait for. */
+  /**
+   * For a command. Warns, or rejects with MIGRATION_NEEDED or the error of a check that could have refused. Returns
+   * undefined if there is nothing to wait for.
+   */
   requireComplete(signal: AbortSignal | undefined): Promise<void> | undefined;
 }
 

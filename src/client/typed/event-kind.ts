@@ -10,7 +10,7 @@ import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
 import { warnOnce } from '../warnings.js';
-import { mayReturnName } from './derived-tags.js';
+import { mayReturnName, returnsLiteral } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
@@ -251,9 +251,13 @@ export class EventKind {
     return this.ifValid(event, (data) => tagsOf(this.tagValuesOf(event.namespace, data), 'tags'));
   }
 
-  /** False only if the definition evidently derives no tag with this name. */
+  /** False if nothing suggests that the definition derives a tag with this name. Only `neverDerives` is proof. */
   mayDerive(name: string): boolean {
     return this.tags !== undefined && mayReturnName(this.tags, name);
+  }
+
+  neverDerives(name: string): boolean {
+    return this.tags === undefined || (returnsLiteral(this.tags) && !this.mayDerive(name));
   }
 
   /** A checksum of the data that readers get. Undefined if the event is invalid. */

@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import { compileQuery, matchesQuery, type NewEvent } from '../../event/index.js';
 import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
-import type { Model, NewEventsCheck } from '../aggregates/model.js';
+import type { IsSelected, Model, NewEventsCheck } from '../aggregates/model.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { isNearParameter } from '../option-names.js';
@@ -83,13 +83,13 @@ export class TagScope implements NewEventsCheck {
     return { of: { anyOf: [{ glob: globs, tags }] }, checkedFilter };
   }
 
-  check(events: readonly NewEvent[], filters: readonly proto.Filter[]): void {
+  check(events: readonly NewEvent[], filters: readonly proto.Filter[], isSelected: IsSelected): void {
     this.checkNames(events);
     const tagged = events.filter(
       ({ namespace, tags = [] }) =>
         this.tags.every((name) => tags.some((tag) => nameOf(tag) === name)) && this.handled.kindAt(namespace),
     );
-    if (tagged.length > 0) this.checkValues(tagged, filters);
+    if (tagged.length > 0) this.checkValues(tagged, filters, isSelected);
   }
 
   /** 0.3.0 ignored these parameters and 0.4.0 narrows by them, so a program may mean either. */
@@ -154,7 +154,7 @@ export class TagScope implements NewEventsCheck {
    * Detects a command that checks one value and stores another. That can be intended, so it is refused only if the two
    * are spellings of the same text. The messages leave out the values, which are often personal data.
    */
-  private checkValues(events: readonly NewEvent[], filters: readonly proto.Filter[]): void {
+  private checkValues(events: readonly NewEvent[], filters: readonly proto.Filter[], isSelected: IsSelected): void {
     const queries = filters.map((filter) => compileQuery(filter));
     const unused = queries.filter((query) => !events.some((event) => matchesQuery(query, event)));
     if (unused.length === 0) return;
@@ -166,7 +166,7 @@ export class TagScope implements NewEventsCheck {
         `${this.handled.kindAt(event.namespace)?.template.text} event, so its rule does not cover it`;
       if (event.tags?.some((tag) => !checked.has(tag) && spellings.has(normalized(tag))))
         throw invalidArgument(`${problem}; the values differ in case or spacing, so normalize both in the same way`);
-      if (!queries.some((query) => matchesQuery(query, event)))
+      if (!isSelected(event))
         warnOnce('FLOTILLA_UNCOVERED_EVENT', `${problem}; pass the aggregate the values that the definition derives`);
     }
   }

@@ -1,10 +1,16 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { mayMatchTemplate, parseEventId } from '../../event/index.js';
 import { type Definition, definitionsCommand, mergedDefinitions } from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import type { Scope } from '../auth/authorize.js';
+import { requireCluster } from '../cluster/members.js';
 import { committedEnd } from '../read/read-position.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
+import type { Call, CallContext, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from './streams.js';
+import { type TagSamples, tagSamples } from './tag-samples.js';
 
 interface RecordRequest {
   readonly stream: string;
@@ -16,19 +22,45 @@ interface RecordRequest {
 export class DefinitionUseCases {
   readonly list: Call<{ readonly stream: string }, Definition[]>;
   readonly record: Call<RecordRequest, void>;
+  /** @internal */
+  readonly sampleTags: Call<proto.SampleTagsRequest, TagSamples>;
 
-  constructor(streams: Streams, dispatcher: Dispatcher) {
+  constructor(streams: Streams, dispatcher: Dispatcher, readResources: ReadResources) {
     this.record = dispatcher.register(OPERATIONS.recordDefinitions, record);
     this.list = dispatcher.register(OPERATIONS.listDefinitions, async ({ scope }, request) => {
       const stream = await findStream(streams, request.stream);
       await committedEnd(stream);
-      const { definitions } = stream.state;
-      if (scope === undefined) return [...definitions];
-      return definitions
-        .filter(({ template }) => scope.globs.some((glob) => mayMatchTemplate(glob, template)))
-        .map(withoutEventIds);
+      return visibleDefinitions(stream, scope);
     });
+    this.sampleTags = dispatcher.register(OPERATIONS.sampleTags, (context, request) =>
+      readResources.admit(() => sampleTags(streams, readResources, context, request)),
+    );
   }
+}
+
+async function sampleTags(
+  streams: Streams,
+  readResources: ReadResources,
+  { scope, view, signal = new AbortController().signal }: CallContext,
+  request: proto.SampleTagsRequest,
+): Promise<TagSamples> {
+  if (!requireCluster(view()).has(FEATURES.tagSamples))
+    throw new FlotillaError('UPGRADE_NEEDED', `${FEATURES.tagSamples.name} needs 0.5.0 or later on every member`);
+  const stream = await findStream(streams, request.stream);
+  requireIncarnation(stream, request.incarnation);
+  // A replica that is cut off could miss the events that lack a tag.
+  await stream.group.state.reached(await stream.group.confirmReadIndex());
+  const reader = new Reader(readResources, signal);
+  reader.maxWaitMs = LIMITS.indexRetriedWaitMs;
+  await stream.index.admit({ patience: 'forward', maxWaitMs: reader.maxWaitMs, signal });
+  return await tagSamples({ stream, scope, reader, definitions: visibleDefinitions(stream, scope) }, request.queries);
+}
+
+function visibleDefinitions({ state: { definitions } }: Stream, scope: Scope | undefined): Definition[] {
+  if (scope === undefined) return [...definitions];
+  return definitions
+    .filter(({ template }) => scope.globs.some((glob) => mayMatchTemplate(glob, template)))
+    .map(withoutEventIds);
 }
 
 /** These ids would reveal the kind of an event outside the caller's namespaces. */

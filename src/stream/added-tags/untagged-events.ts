@@ -8,6 +8,8 @@ import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../s
 
 export interface UntaggedRequest extends UntaggedTerms {
   readonly afterCounter: number;
+  /** Ends the page after reading this much without a match, as when the index's keys also list other events. */
+  readonly wastedBytesMax?: number;
 }
 
 export interface UntaggedPage {
@@ -21,20 +23,34 @@ export interface UntaggedPage {
  * once the examined events fill one read, which limits its cost if the index cannot skip the tagged ones.
  */
 export function untaggedEvents(group: StreamGroup, index: EventIndex, request: UntaggedRequest): Promise<UntaggedPage> {
-  const { query, tagName, limit, slices } = request;
+  const { query, tagName, limit, slices, wastedBytesMax = Number.POSITIVE_INFINITY } = request;
   return retryIfOvertaken(group, async () => {
     const after = Math.max(request.afterCounter, firstOf(group).firstCounter - 1);
     const events: Event[] = [];
-    let bytes = 0;
-    for await (const found of candidates(group, index, { ...request, afterCounter: after }))
+    let [bytes, wastedBytes] = [0, 0];
+    for await (const found of candidates(group, index, { ...request, afterCounter: after })) {
+      const before = events.length;
       for (const event of await runSliced(slices, selected(found, query, after))) {
         // The data would keep the event's whole record in memory.
         if (!hasTagNamed(event.tags, tagName)) events.push({ ...event, data: Buffer.from(event.data) });
         bytes += sizeOf(event);
         if (events.length >= limit || bytes >= LIMITS.readChunkBytes) return { events, nextAfter: event.id.counter };
       }
+      if (events.length === before) wastedBytes += stepBytesOf(found);
+      const last = found.kind === 'records' ? found.records.at(-1) : undefined;
+      if (wastedBytes > wastedBytesMax && last !== undefined)
+        return { events, nextAfter: last.firstCounter + last.eventCount - 1 };
+    }
     return { events, nextAfter: undefined };
   });
+}
+
+/** Even the smallest step of a search costs about as much as reading this much of the log. */
+const STEP_BYTES = 8 * 1024;
+
+export function stepBytesOf(found: LogMatches): number {
+  if (found.kind === 'events') return STEP_BYTES + found.bytes;
+  return found.records.reduce((sum, { bytes }) => sum + bytes.byteLength, STEP_BYTES);
 }
 
 async function* candidates(

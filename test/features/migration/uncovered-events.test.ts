@@ -4,7 +4,6 @@ import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.js';
 
@@ -84,25 +83,6 @@ test('a key that is reused for another tag in the same namespace does not pass a
   await post('bob', -5, 'request');
   assert.match(warnings.join(), /already used for other aggregates/);
 });
-
-for (const closes of [false, true])
-  test(`an untagged event in the middle of a long history is found, closing: ${closes}`, async (context) => {
-    await using cluster = await startTestCluster();
-    const [{ client }, warnings] = [cluster, captureWarnings(context)];
-    await client.typed(UNTAGGED).migrate();
-    const { store, register, isTaken } = release(client);
-    const tagged = addresses(LIMITS.tagCheckEvents).map((email, id) => store.event(REGISTERED, { id }, { email }));
-    for (const events of [tagged, tagged]) await client.append(events);
-    const id = await importUsers(client, 'ann');
-    await client.append(tagged);
-    await isTaken('ann').read();
-    await (closes ? client.close() : until('the client has warned', () => warnings.length > 0));
-    assert.match(warnings.join(), new RegExp(`${id}.*migrate\\(\\)`));
-    if (closes) return;
-    for (const email of ['ann', 'bob']) await assert.rejects(register(email), NEEDED);
-    await release(client).store.migrate();
-    assert.equal(await register('ann'), false);
-  });
 
 for (const [kind, readsAgain] of [
   ['typed', false],

@@ -1,0 +1,35 @@
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
+import { eventFromProto, proto } from '../../wire/index.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type Event, plainEvent } from '../read/event.js';
+
+/** See proto/flotilla/v1/definition_service.proto. */
+export interface TagSample extends Omit<proto.TagSample, 'events'> {
+  readonly events: readonly Event[];
+  readonly endId: string;
+}
+
+/** Returns the samples of the first queries, at least one, or undefined before cluster version 7. */
+export async function fetchTagSamples(
+  context: ClientContext,
+  queries: readonly proto.TagQuery[],
+): Promise<TagSample[] | undefined> {
+  const { stream, incarnation } = context;
+  const request = { stream, incarnation: incarnation.first, queries: queries.slice(0, LIMITS.tagQueries) };
+  try {
+    const response = await callWithRetry(context, proto.DefinitionServiceDefinition, 'sampleTags', request);
+    if (response.samples.length === 0) throw new FlotillaError('INTERNAL', 'the node responded without a sample');
+    incarnation.observe(response.incarnation);
+    return response.samples.map((sample) => ({
+      endId: response.endId,
+      ...sample,
+      events: sample.events.map((event) => plainEvent(eventFromProto(event))),
+    }));
+  } catch (error) {
+    const failure = toFlotillaError(error);
+    if (failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure)) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,65 @@
+import { runSliced } from '../../async/index.js';
+import { LIMITS, logIndex } from '../../base/index.js';
+import { type Event, sizeOf } from '../../event/index.js';
+import { selected } from '../consumers/selected.js';
+import type { Stream } from '../stream.js';
+import { indexKeptFrom, retryIfOvertaken } from '../stream-group.js';
+import { stepBytesOf, type UntaggedRequest } from './untagged-events.js';
+
+interface SampleRequest extends Omit<UntaggedRequest, 'limit' | 'wastedBytesMax'> {
+  /** Adds the query's oldest and newest events, whose tags may have outdated values. */
+  readonly withEnds: boolean;
+}
+
+interface Sample {
+  readonly events: readonly Event[];
+  readonly hasMore: boolean;
+  readonly isUnindexed: boolean;
+}
+
+/** Returns a page of a query's events without a tag. Its cost does not depend on the length of the log. */
+export function sampleTag(stream: Stream, request: SampleRequest): Promise<Sample> {
+  return retryIfOvertaken(stream.group, async () => {
+    const limits = { limit: LIMITS.untaggedEvents, wastedBytesMax: LIMITS.tagSearchBytes };
+    const page = (await canSearch(stream, request)) ? await stream.untagged({ ...limits, ...request }) : undefined;
+    const found = [...(page?.events ?? [])];
+    for (const backwards of request.withEnds ? [false, true] : [])
+      if (bytesOf(found) < LIMITS.readChunkBytes) found.push(...(await eventsAtEnd(stream, request, backwards)));
+    const distinct = [...new Map(found.map((event) => [event.id.counter, event])).values()];
+    const events = distinct.sort((left, right) => left.id.counter - right.id.counter);
+    return { events, hasMore: page?.nextAfter !== undefined, isUnindexed: page === undefined };
+  });
+}
+
+/** False if a search would scan many records, because the index is not converted yet or cannot be written. */
+async function canSearch({ group, index }: Stream, { afterCounter, slices }: SampleRequest): Promise<boolean> {
+  const to = group.state.appliedIndex;
+  const from = await indexKeptFrom(group, afterCounter + 1);
+  if (from === undefined || index.isShort({ from, to })) return true;
+  return index.isShort({ from, to: (await index.query(to, (view) => view.unconvertedThrough, slices)) ?? to });
+}
+
+async function eventsAtEnd(stream: Stream, { query, slices }: SampleRequest, backwards: boolean): Promise<Event[]> {
+  const [limit, afterCounter] = [LIMITS.tagValueSamples, stream.first.firstCounter - 1];
+  const search = stream.search(query, { backwards, afterCounter, limit, slices });
+  const events: Event[] = [];
+  let to: number = stream.state.appliedIndex;
+  let from: number = (await indexKeptFrom(stream.group, afterCounter + 1)) ?? to + 1;
+  for (let readBytes = 0; from <= to && readBytes < LIMITS.tagSearchBytes; ) {
+    const found = await search.next(logIndex(from), logIndex(to));
+    const matches = await runSliced(slices, selected(found, query, afterCounter));
+    for (const event of backwards ? matches.reverse() : matches) {
+      // The data would keep the event's whole record in memory.
+      events.push({ ...event, data: Buffer.from(event.data) });
+      if (events.length === limit || bytesOf(events) >= LIMITS.readResponseBytes) return events;
+    }
+    readBytes += stepBytesOf(found);
+    if (backwards) to = found.through - 1;
+    else from = found.through + 1;
+  }
+  return events;
+}
+
+function bytesOf(events: readonly Event[]): number {
+  return events.reduce((sum, event) => sum + sizeOf(event), 0);
+}

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { fetchTagSamples } from '../../../src/client/migration/tag-samples.js';
+import { securedNode } from '../derived/fixture.js';
+import { importUsers, UNTAGGED } from '../migration/fixture.js';
+
+const withStream = await securedNode();
+
+async function sample(client: FlotillaClient, fields: object = {}) {
+  const query = { glob: '/users/*/registered', tagName: 'email', ...fields };
+  const [{ events, definition }] = await fetchTagSamples(Reflect.get(client, 'context'), [query]);
+  return [events.map(({ namespace }) => namespace), definition?.sampleIds.length];
+}
+
+test(
+  'a sample of tags has only the events and definitions that the caller may read',
+  withStream(async ({ client, connectWith }) => {
+    await importUsers(client, 'ann', 'bob');
+    await client.typed(UNTAGGED).migrate();
+    const reader = (glob: string) => connectWith({ actions: ['read'], namespaces: [glob] });
+    assert.deepEqual(await sample(client), [['/users/0/registered', '/users/1/registered'], 2]);
+    assert.deepEqual(await sample(await reader('/users/1/**')), [['/users/1/registered'], 0]);
+    assert.deepEqual(await sample(await reader('/orders/**')), [[], undefined]);
+    await assert.rejects(sample(await connectWith({ actions: ['append', 'consume'] })), { code: 'PERMISSION_DENIED' });
+    for (const fields of [{ glob: '' }, { tagName: '' }, { tagName: 'a:b' }, { after: 'x' }])
+      await assert.rejects(sample(client, fields), { code: 'INVALID_ARGUMENT' });
+  }),
+);

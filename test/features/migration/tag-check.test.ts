@@ -1,0 +1,190 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { z } from 'zod';
+import { FlotillaError, LIMITS } from '../../../src/base/index.js';
+import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.js';
+import { ReadResources } from '../../../src/service/read/read-resources.js';
+import { IndexView } from '../../../src/stream/event-index/index-view.js';
+import { EventIndex } from '../../../src/stream/event-index/index.js';
+import { Stream } from '../../../src/stream/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
+import { captureWarnings } from '../../support/warnings.js';
+import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
+
+async function appendTagged(client: FlotillaClient, count: number): Promise<void> {
+  const { store } = release(client);
+  const events = addresses(count).map((email, id) => store.event(REGISTERED, { id }, { email }));
+  while (events.length > 0) await client.append(events.splice(0, 500));
+}
+
+const failSearches = (context: TestContext, code: FlotillaError['code']) =>
+  context.mock.method(Stream.prototype, 'untagged', () => Promise.reject(new FlotillaError(code, 'injected'))).mock;
+
+/** Only the users with a coupon get the tag. */
+const optional = (client: FlotillaClient) => release(client, ({ email, coupon }) => ({ email: coupon && email }));
+
+for (const migrates of [false, true])
+  test(`a correct program checks a few events in one call, and none on close, migrated: ${migrates}`, async (context) => {
+    await using cluster = await startTestCluster();
+    if (migrates) await release(cluster.client).store.migrate();
+    await appendTagged(cluster.client, 2500);
+    const seen = new Set<string>();
+    const { store, isTaken } = release(cluster.connect(), ({ email }) => {
+      if (typeof email === 'string') seen.add(email);
+      return { email };
+    });
+    const reads = context.mock.method(ReadResources.prototype, 'enter');
+    assert.equal(await isTaken('user0').read(), true);
+    await store.close();
+    assert.deepEqual([seen.size, reads.mock.callCount()], [2 * LIMITS.tagValueSamples, 2]);
+  });
+
+test('the first command finds an untagged event in the middle of a long history', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  await client.typed(UNTAGGED).migrate();
+  await appendTagged(client, 1500);
+  const id = await importUsers(client, 'ann');
+  await appendTagged(client, 1500);
+  const { register } = release(client);
+  for (const email of ['ann', 'bob']) await assert.rejects(register(email), NEEDED);
+  assert.match(warnings.join(), new RegExp(`${id}.*migrate\\(\\)`));
+  await release(cluster.connect()).store.migrate();
+  assert.equal(await register('ann'), false);
+});
+
+test('a command fails with its check, unless the check could only warn', async (context) => {
+  await using cluster = await startTestCluster();
+  captureWarnings(context);
+  await cluster.client.typed(UNTAGGED).migrate();
+  await importUsers(cluster.client, 'ann');
+  const { register, isTaken } = release(cluster.connect());
+  // The delay exceeds the client's timeout, so the check fails at once.
+  const busy = () => Promise.reject(new FlotillaError('TOO_MANY_REQUESTS', 'busy', { retryAfterMs: 3_600_000 }));
+  const outage = context.mock.method(Stream.prototype, 'untagged', busy);
+  await assert.rejects(register('ann'), { code: 'TOO_MANY_REQUESTS', retryable: true });
+  assert.equal(await isTaken('ann').read(), false);
+  outage.mock.restore();
+  await assert.rejects(register('ann'), NEEDED);
+  assert.equal((await toArray(cluster.client.read())).length, 1);
+
+  const migrated = release(cluster.connect());
+  await migrated.store.migrate();
+  assert.ok(await migrated.register('bob'));
+  const later = context.mock.method(Stream.prototype, 'untagged', busy);
+  assert.ok(await migrated.register('cy'));
+  assert.ok(later.mock.callCount() > 0);
+});
+
+test('without the search, a client reads events, and without the permission it checks nothing', async (context) => {
+  await using cluster = await startTestCluster();
+  captureWarnings(context);
+  await cluster.client.typed(UNTAGGED).migrate();
+  await importUsers(cluster.client, 'ann');
+  const old = failSearches(context, 'UPGRADE_NEEDED');
+  await assert.rejects(release(cluster.connect()).register('bob'), NEEDED);
+  old.restore();
+  failSearches(context, 'PERMISSION_DENIED');
+  assert.ok(await release(cluster.connect()).register('bob'));
+});
+
+test('a command waits for the build of the index', async (context) => {
+  await using cluster = await startTestCluster();
+  captureWarnings(context);
+  await cluster.client.typed(UNTAGGED).migrate();
+  await importUsers(cluster.client, 'ann');
+  const { mock } = context.mock.method(Stream.prototype, 'untagged');
+  mock.mockImplementationOnce(() => Promise.reject(new FlotillaError('NOT_READY', 'building')));
+  await assert.rejects(release(cluster.client).register('ann'), NEEDED);
+});
+
+for (const isRecorded of [false, true])
+  test(`a node searches only a converted index, recorded: ${isRecorded}`, async (context) => {
+    await using cluster = await startTestCluster();
+    const [{ client }, warnings] = [cluster, captureWarnings(context)];
+    if (isRecorded) await client.typed(UNTAGGED).migrate();
+    await appendTagged(client, 20);
+    const id = await importUsers(client, 'ann');
+    await appendTagged(client, 20);
+    context.mock.method(EventIndex.prototype, 'isShort', ({ from, to }) => to < from);
+    const unconverted = context.mock.getter(IndexView.prototype, 'unconvertedThrough', () => 1000);
+    const searches = context.mock.method(Stream.prototype, 'untagged');
+    const { register } = release(client);
+    if (isRecorded) return await assert.rejects(register('bob'), NEEDED);
+    await register('bob');
+    assert.equal(searches.mock.callCount(), 0);
+    unconverted.mock.restore();
+    await register('cy');
+    assert.match(warnings.join(), new RegExp(id));
+  });
+
+test('events that rightly lack an optional tag do not hide that it is new, or a later gap', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  await client.typed(UNTAGGED).migrate();
+  const others = addresses(2 * LIMITS.untaggedEvents);
+  await importUsers(client, ...others, { email: 'ann', coupon: 'x' }, ...others);
+  await assert.rejects(optional(client).register('ann'), NEEDED);
+  await optional(client).store.migrate();
+  const id = await importUsers(client, { email: 'bob', coupon: 'x' });
+  await importUsers(client, ...others);
+  await optional(cluster.connect()).isTaken('bob').read();
+  assert.match(warnings.join(), new RegExp(id));
+});
+
+test('a changed function is checked against the migrated events', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const others = addresses(20).map((email) => ({ email, coupon: 'x' }));
+  const id = await importUsers(client, ...others, 'ann');
+  await importUsers(client, ...others);
+  await optional(client).store.migrate();
+  await release(client, ({ email }) => ({ email: email.trim() })).register('bob');
+  assert.match(warnings.splice(0).join(), new RegExp(id));
+  await release(client).store.migrate();
+  await release(client, ({ email }) => ({ email: email.toUpperCase() })).register('CY');
+  assert.match(warnings.join(), /lack the tag "email"/);
+});
+
+test('a check covers more kinds and bytes than one response holds', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const names = addresses(LIMITS.tagQueries + 3).map((name) => `/${name}/added`);
+  const kind = { data: z.unknown(), tags: () => ({ shop: 1 }) };
+  for (const [at, namespace] of names.entries())
+    await client.produce({ namespace, data: ['x'.repeat(at < 2 ? LIMITS.readResponseBytes : 1)] });
+  const store = client.typed(defineEvents(Object.fromEntries(names.map((name) => [name, kind]))));
+  await store.aggregate({ tags: ['shop:1'] }, 0, (count) => count + 1).change(() => []);
+  assert.equal(warnings.length, names.length);
+});
+
+test('a tag that one branch of another function returns is known, and is checked', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const tagsOf = ({ email, coupon }): TagValues => (coupon === 'firm' ? { email, vat: 'x' } : { email });
+  const firm = { email: 'ann', coupon: 'firm' };
+  const { store } = release(client, tagsOf);
+  await store.produce(store.event(REGISTERED, { id: 1 }, firm));
+  assert.deepEqual([(await toArray(store.read({ tags: { vat: 'x' } }))).length, warnings], [1, []]);
+  await importUsers(client, firm);
+  await toArray(store.read({ tags: { vat: 'x' } }));
+  assert.match(warnings.join(), /lack the tag "vat"/);
+});
+
+test('a command may check one tag of an existing event, and another of its new event', async (context) => {
+  await using cluster = await startTestCluster();
+  const warnings = captureWarnings(context);
+  const events = defineEvents({
+    '/members/{id}': {
+      data: z.object({ email: z.string() }),
+      tags: (e) => ({ user: e.params.id, email: e.data.email }),
+    },
+  });
+  const store = cluster.client.typed(events);
+  const rules = { initial: () => false, evolve: { '/members/{id}': () => true } };
+  const inviter = store.aggregate(events.aggregate({ tags: ['user'] }, rules), { user: 1 });
+  const address = store.aggregate(events.aggregate({ tags: ['email'] }, rules), { email: 'bob' });
+  await store.change({ inviter, address }, () => [events.event('/members/{id}', { id: 2 }, { email: 'bob' })]);
+  assert.deepEqual(warnings, []);
+});
