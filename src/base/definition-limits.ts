@@ -18,6 +18,8 @@ export const DEFINITION_LIMITS = {
   tagSearchBytes: 2 * 1024 * 1024,
   /** The pairs of a kind and a tag that one call checks. */
   tagQueries: 32,
+  /** A node starts no further one after this time, because the client would discard a late response. */
+  tagQueriesMs: 250,
   /** If the node's search is not enough, a client reads this many of the oldest events, and as many of the newest. */
   tagCheckEvents: 1000,
   /** A client remembers its latest read of this many tags, to check the conditions that rely on them. */

@@ -32,6 +32,7 @@ export async function tagSamples(source: Source, queries: readonly proto.TagQuer
   const definitions = new Map(source.definitions.map((each) => [globOfTemplate(each.template), each]));
   const endId = await endIdOf(stream);
   const samples: TagSample[] = [];
+  const endMs = performance.now() + LIMITS.tagQueriesMs;
   let bytes = 0;
   for (const [at, { glob, tagName, after }] of queries.slice(0, LIMITS.tagQueries).entries()) {
     if (glob === '') throw invalidArgument(`queries[${at}].glob: must not be empty`);
@@ -49,7 +50,7 @@ export async function tagSamples(source: Source, queries: readonly proto.TagQuer
     const sample = await reader.step(() => sampleTag(stream, request));
     samples.push({ definition, ...sample });
     for (const event of sample.events) bytes += sizeOf(event);
-    if (bytes >= LIMITS.readResponseBytes) break;
+    if (bytes >= LIMITS.readResponseBytes || performance.now() > endMs) break;
   }
   return { samples, endId, incarnation: stream.group.incarnation };
 }

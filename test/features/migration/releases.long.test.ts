@@ -62,6 +62,7 @@ test(
     for (const each of addresses(5)) await register(each);
     await store.get(await importUsers(client, 'ann'));
     assert.ok(await register('bob'));
+    await until('it has warned', () => warnings.length > 0);
     assert.match(warnings.join(), /migrate\(\)/);
     assert.deepEqual(summaryOf(await store.migrate()), ['TAG_MISSING email 1']);
     assert.equal(await register('ann'), false);

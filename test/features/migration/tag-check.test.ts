@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { z } from 'zod';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
+import { AggregateLoad } from '../../../src/client/aggregates/load.js';
 import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.js';
-import { ReadResources } from '../../../src/service/read/read-resources.js';
 import { IndexView } from '../../../src/stream/event-index/index-view.js';
 import { EventIndex } from '../../../src/stream/event-index/index.js';
 import { Stream } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
 
@@ -25,7 +26,7 @@ const failSearches = (context: TestContext, code: FlotillaError['code']) =>
 const optional = (client: FlotillaClient) => release(client, ({ email, coupon }) => ({ email: coupon && email }));
 
 for (const migrates of [false, true])
-  test(`a correct program checks a few events in one call, and none on close, migrated: ${migrates}`, async (context) => {
+  test(`a correct program checks a few events until it has closed, migrated: ${migrates}`, async () => {
     await using cluster = await startTestCluster();
     if (migrates) await release(cluster.client).store.migrate();
     await appendTagged(cluster.client, 2500);
@@ -34,11 +35,21 @@ for (const migrates of [false, true])
       if (typeof email === 'string') seen.add(email);
       return { email };
     });
-    const reads = context.mock.method(ReadResources.prototype, 'enter');
-    assert.equal(await isTaken('user0').read(), true);
+    await isTaken('user0').change(() => []);
     await store.close();
-    assert.deepEqual([seen.size, reads.mock.callCount()], [2 * LIMITS.tagValueSamples, 2]);
+    assert.equal(seen.size, 2 * LIMITS.tagValueSamples);
   });
+
+test('a command starts its check without waiting for its load', async (context) => {
+  await using cluster = await startTestCluster();
+  const searches = context.mock.method(Stream.prototype, 'untagged');
+  const { begin } = AggregateLoad.prototype;
+  context.mock.method(AggregateLoad.prototype, 'begin', async function (this: unknown, minId: string) {
+    await until('the check has started', () => searches.mock.callCount() > 0);
+    return await begin.call(this, minId);
+  });
+  assert.ok(await release(cluster.client).register('ann'));
+});
 
 test('the first command finds an untagged event in the middle of a long history', async (context) => {
   await using cluster = await startTestCluster();
@@ -74,7 +85,7 @@ test('a command fails with its check, unless the check could only warn', async (
   assert.ok(await migrated.register('bob'));
   const later = context.mock.method(Stream.prototype, 'untagged', busy);
   assert.ok(await migrated.register('cy'));
-  assert.ok(later.mock.callCount() > 0);
+  await until('the check has failed', () => later.mock.callCount() > 0);
 });
 
 test('without the search, a client reads events, and without the permission it checks nothing', async (context) => {
@@ -89,7 +100,7 @@ test('without the search, a client reads events, and without the permission it c
   assert.ok(await release(cluster.connect()).register('bob'));
 });
 
-test('a command waits for the build of the index', async (context) => {
+test('a command retries its check while the node is not ready', async (context) => {
   await using cluster = await startTestCluster();
   captureWarnings(context);
   await cluster.client.typed(UNTAGGED).migrate();
@@ -116,6 +127,7 @@ for (const isRecorded of [false, true])
     assert.equal(searches.mock.callCount(), 0);
     unconverted.mock.restore();
     await register('cy');
+    await until('it has warned', () => warnings.length > 0);
     assert.match(warnings.join(), new RegExp(id));
   });
 
@@ -129,7 +141,9 @@ test('events that rightly lack an optional tag do not hide that it is new, or a 
   await optional(client).store.migrate();
   const id = await importUsers(client, { email: 'bob', coupon: 'x' });
   await importUsers(client, ...others);
-  await optional(cluster.connect()).isTaken('bob').read();
+  await optional(cluster.connect())
+    .isTaken('bob')
+    .change(() => []);
   assert.match(warnings.join(), new RegExp(id));
 });
 
@@ -169,6 +183,7 @@ test('a tag that one branch of another function returns is known, and is checked
   assert.deepEqual([(await toArray(store.read({ tags: { vat: 'x' } }))).length, warnings], [1, []]);
   await importUsers(client, firm);
   await toArray(store.read({ tags: { vat: 'x' } }));
+  await until('it has warned', () => warnings.length > 0);
   assert.match(warnings.join(), /lack the tag "vat"/);
 });
 
