@@ -159,6 +159,8 @@ export class RebuildStatus implements AwaitedIndex {
   }
 
   private describe(measured: Measured | undefined): string {
+    // The count stays at 1 during the last merge, whose duration the rate of indexing does not predict.
+    if (measured?.remainingEvents === 1 && this.failure === undefined) return '99% done, writing the final files';
     return measured?.progress.describe(measured.remainingEvents, this.clock.nowMs(), this.failure) ?? 'done';
   }
 }
