@@ -23,7 +23,7 @@ import { counterOf, idsOf } from './ancestry-fixture.js';
 import { runNode } from './rescue-fixture.js';
 import { momentBetween, untilUploaded } from './restore-fixture.js';
 
-const STEPS = 24;
+const STEPS = scaled(12, 30);
 const { HISTORY_SEED } = process.env;
 const SEEDS = HISTORY_SEED === undefined ? consecutive(1, scaled(2, 100)) : [Number(HISTORY_SEED)];
 const stream = 'orders';
@@ -68,7 +68,8 @@ async function runSeed(context: TestContext, seed: number, reached: Set<string>)
 
   async function eraseInBackups(): Promise<void> {
     const everything = all.flatMap(({ events }) => events);
-    const [sought, isById] = [pick(everything), random() < 0.4];
+    const leftBehind = everything.filter((each) => !current.events.includes(each) && !erased.has(each.id));
+    const [sought, isById] = [pick(leftBehind.length > 0 && random() < 0.7 ? leftBehind : everything), random() < 0.3];
     const selected = new Set(
       isById ? current.events.filter((each) => each === sought) : everything.filter(({ tag }) => tag === sought.tag),
     );
@@ -83,7 +84,8 @@ async function runSeed(context: TestContext, seed: number, reached: Set<string>)
   }
 
   async function replace(): Promise<void> {
-    const last = pick(current.events.slice(-4));
+    // The first restore always leaves events behind.
+    const last = pick(current.events.slice(-4, all.length === 1 ? -1 : undefined));
     current.endMs = await momentBetween();
     await store.deleteStream(stream);
     const point = { kind: 'event', counter: counterOf(last.id) } as const;
@@ -111,7 +113,9 @@ async function runSeed(context: TestContext, seed: number, reached: Set<string>)
   }
 
   for (let step = 0; step < STEPS; step++) {
-    await (step === 0 ? append : pick([append, append, erase, eraseInBackups, replace]))();
+    await (
+      [append, append, replace, erase, eraseInBackups][step] ?? pick([append, append, erase, eraseInBackups, replace])
+    )();
     for await (const result of backUpAll({ ...(await listForBackup(store)), withClientOf, directory }))
       if ('error' in result) throw result.error;
     await untilUploaded(client, { url });
