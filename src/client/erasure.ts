@@ -191,12 +191,20 @@ export class Erasure {
   }
 }
 
-/** `findMissed` runs once the request is known to be valid, and returns the ids of further events to erase. */
+/** The events that a selector covers only with tags that they cannot be given. */
+export interface MissedEvents {
+  /** These fail their definition. */
+  readonly invalidIds: readonly string[];
+  /** Only copies of these are left, which an erasure finds by the original's id. */
+  readonly expiredIds: readonly string[];
+}
+
+/** `findMissed` runs once the request is known to be valid. */
 export async function erase(
   context: ClientContext,
   selector: ErasureSelector,
   options: EraseOptions,
-  findMissed?: (signal: AbortSignal | undefined) => Promise<string[]>,
+  findMissed?: (signal: AbortSignal | undefined) => Promise<MissedEvents>,
 ): Promise<Erasure> {
   checkSelection(selector, SELECTOR_CHECKS, 'selector');
   const signal = signalOf(options, checkEraseOptions);
@@ -208,7 +216,7 @@ export async function erase(
   // Asking one node for its own version is not enough: a load balancer could send the erasure to an older one.
   const activation = limit && whenActive(context, FEATURES.erasureLimit);
   if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
-  const missedIds = (await findMissed?.(signal)) ?? [];
+  const missed = await findMissed?.(signal);
   const request = {
     stream: context.stream,
     incarnation: context.incarnation.first,
@@ -219,9 +227,9 @@ export async function erase(
   };
   const call = { signal, checkedAs: { maxEvents } };
   const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, call);
-  const { erasure, incarnation, backup, skippedEvents } = await (missedIds.length === 0
-    ? send(request)
-    : sendWithIds(send, request, missedIds));
+  const { erasure, incarnation, backup, skippedEvents } = await (missed
+    ? sendWithIds(send, request, missed)
+    : send(request));
   if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
   if (skippedEvents > 0)
     warnOnce(
@@ -242,13 +250,16 @@ export async function erase(
 async function sendWithIds(
   send: (request: proto.EraseRequest) => Promise<proto.EraseResponse>,
   request: proto.EraseRequest,
-  ids: string[],
+  { invalidIds, expiredIds }: MissedEvents,
 ): Promise<proto.EraseResponse> {
+  const ids = [...invalidIds, ...expiredIds];
+  if (ids.length === 0) return await send(request);
   const erasureIn = ({ erasure }: proto.EraseResponse) => present(erasure, 'the response has no erasure');
   const { limit, dryRun } = request;
   const unlimited = { ...request, limit: undefined };
-  if (limit) requireAtMost(limit.value, erasureIn(await send({ ...unlimited, dryRun: true })).events + ids.length);
-  const filtered = await send({ ...request, limit: limit && { ...limit, value: limit.value - ids.length } });
+  if (limit)
+    requireAtMost(limit.value, erasureIn(await send({ ...unlimited, dryRun: true })).events + invalidIds.length);
+  const filtered = await send({ ...request, limit: limit && { ...limit, value: limit.value - invalidIds.length } });
   const first = erasureIn(filtered);
   const response = await send({ ...unlimited, ids, filter: filterOf({}) }).catch((cause: unknown) => {
     if (dryRun) throw cause;
@@ -257,10 +268,12 @@ async function sendWithIds(
     });
   });
   const last = erasureIn(response);
+  // An added tag can outlast its event, in which case both dry runs count the copies.
+  const overlap = dryRun && expiredIds.length > 0 ? erasureIn(await send({ ...unlimited, ids })).copies : 0;
   return {
     ...response,
     skippedEvents: filtered.skippedEvents,
-    erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies },
+    erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies - overlap },
   };
 }
 

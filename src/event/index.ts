@@ -3,6 +3,7 @@
 export * from './append-condition.js';
 export * from './batch-header.js';
 export * from './body-header.js';
+export * from './due-copy.js';
 export * from './erased.js';
 export * from './event.js';
 export * from './glob.js';
@@ -16,6 +17,7 @@ export * from './occurrence.js';
 export * from './order-advice.js';
 export * from './ordering.js';
 export * from './parameter-escaping.js';
+export * from './parked-copy.js';
 export * from './plain-size.js';
 export * from './query.js';
 export * from './query-input.js';

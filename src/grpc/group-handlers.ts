@@ -1,4 +1,5 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, JOB_REASONS, mapSettings, pageOf } from '../base/index.js';
+import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import type { GroupSettings } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
@@ -11,7 +12,7 @@ import type {
   NewGroupSettings,
 } from '../service/index.js';
 import { backlogOf } from '../service/index.js';
-import type { Job, ParkedEvent } from '../stream/index.js';
+import type { Job } from '../stream/index.js';
 import {
   eventToProto,
   filterToProto,

@@ -9,7 +9,6 @@ export { ExpiredDeliveries } from './consumers/consumer.js';
 export { type ConsumerGroupStats, unknownGroup } from './consumers/consumers.js';
 export type { Job } from './consumers/jobs.js';
 export { outcomesIn } from './consumers/ledger-filter.js';
-export { type ParkedEvent, parkedEventOf } from './consumers/parked.js';
 export type { NewKinds } from './consumers/passed-events.js';
 export type { PullLimits } from './consumers/pull-consumer.js';
 export { selected } from './consumers/selected.js';

@@ -1,15 +1,16 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { canonicalTags, matchesQuery } from '../../event/index.js';
+import { FlotillaError, finish, LIMITS } from '../../base/index.js';
+import { canonicalTags, formatEventId, matchesQuery } from '../../event/index.js';
 import { compileErasureSelector } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import type { ErasureSelector } from '../erasure.js';
-import type { Event } from '../read/event.js';
+import type { ErasureSelector, MissedEvents } from '../erasure.js';
+import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
 import type { EventCatalog } from '../typed/event-catalog.js';
 import type { EventKind } from '../typed/event-kind.js';
 import { tracedParameter } from '../typed/tag-trace.js';
 import { tagOf } from '../typed/tag-values.js';
 import { warnOnce } from '../warnings.js';
+import { expiredOriginals } from './expired-originals.js';
 import { migratedThrough } from './migrated-through.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { derive, eventsAfter, forEachKind, nameOfTag, underivableTag } from './stored-events.js';
@@ -34,20 +35,20 @@ const VERIFIED = new WeakMap<ClientContext, WeakMap<EventKind, Verified>>();
 
 /**
  * Rejects with MIGRATION_NEEDED if a valid selector misses an event only because it lacks a derived tag. A sample is
- * not enough for an erasure, so this reads every event that no migration has covered. Returns the ids of the
- * selected events that fail their definition, which a migration cannot tag.
+ * not enough for an erasure, so this reads every event that no migration has covered. Returns the selected events that
+ * a migration cannot tag.
  */
 export async function requireErasable(
   context: ClientContext,
   catalog: EventCatalog,
   selector: ErasureSelector,
   signal: AbortSignal | undefined,
-): Promise<string[]> {
+): Promise<MissedEvents> {
   const invalidIds: string[] = [];
   const selections = tagSelections(catalog.kinds, selector);
   const kinds = [...new Set(selections.flatMap((each) => each.kinds))];
   const names = new Set(selections.flatMap(({ tags }) => tags.map(nameOfTag)).filter((name) => name !== ''));
-  if (kinds.length === 0 || names.size === 0) return invalidIds;
+  if (kinds.length === 0 || names.size === 0) return { invalidIds, expiredIds: [] };
   try {
     const definitions = await definitionsByGlob(context, signal);
     await forEachKind(kinds, async (kind) => {
@@ -62,6 +63,7 @@ export async function requireErasable(
       const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');
       await requireNoneMissed(context, kind, selector, { after, names, invalidIds, signal });
     });
+    return { invalidIds, expiredIds: await missedOriginals(context, kinds, selector, { names, invalidIds, signal }) };
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'PERMISSION_DENIED') throw error;
     warnOnce(
@@ -70,7 +72,39 @@ export async function requireErasable(
         'have the tag; grant read, or run migrate() before erasing',
     );
   }
-  return invalidIds;
+  return { invalidIds, expiredIds: [] };
+}
+
+/** Returns the ids of the expired events that have copies, and that only their derived tags select. */
+async function missedOriginals(
+  context: ClientContext,
+  kinds: readonly EventKind[],
+  selector: ErasureSelector,
+  { names, invalidIds, signal }: Omit<Search, 'after'>,
+): Promise<string[]> {
+  const { ids, filter, testsOrigin } = compileErasureSelector({
+    ids: [selector.ids ?? []].flat(),
+    filter: filterOf(selector),
+  });
+  const selectedIds = ids && new Set(ids.map(formatEventId));
+  const { namespaces, condition } = filter;
+  const missed = new Set<string>();
+  for await (const { kind, original, isExact } of expiredOriginals(context, kinds, signal)) {
+    const event = plainEvent(original);
+    const matchesWith = (added: readonly string[]): boolean =>
+      condition === undefined || finish(condition({ ...original, tags: canonicalTags([...event.tags, ...added]) }));
+    if (selectedIds?.has(event.id) === false || (testsOrigin && !isExact)) continue;
+    if (!namespaces.matches(event.namespace) || matchesWith([])) continue;
+    const derived = derive(kind, event);
+    if (derived.kind === 'newer') continue;
+    const { tags, isGuess } =
+      derived.kind === 'valid' ? { tags: derived.missing, isGuess: false } : rawTagsOf(kind, event, names);
+    if (!matchesWith(tags)) warnIfUnderivable(context, kind, event, names);
+    else if (isGuess) throw refusal(kind, event, 'correct the definition, which fails on their copies');
+    else if (missed.add(event.id).size + invalidIds.length > LIMITS.erasureIds)
+      throw refusal(kind, event, `more than ${LIMITS.erasureIds} remain only as copies, so narrow the selector`);
+  }
+  return [...missed];
 }
 
 /** The tags of an event that fails its definition. They are a guess if the `tags` function fails too. */

@@ -1,6 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
 import { invalidArgument } from '../../base/index.js';
-import { COMPATIBLE_KEY, excerpt, type NewEvent, textsFrom, VERSION_KEY, withDataVersion } from '../../event/index.js';
+import {
+  COMPATIBLE_KEY,
+  escapeParameter,
+  excerpt,
+  type NewEvent,
+  textsFrom,
+  unescapeParameter,
+  VERSION_KEY,
+  withDataVersion,
+} from '../../event/index.js';
 import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import { withDefaultOccurrence } from '../default-occurrence.js';
@@ -15,7 +24,6 @@ import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
 import { DRAFTS, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
-import { escapeParameter, unescapeParameter } from '../../event/index.js';
 import { staleTagsOf } from './stale-tags.js';
 import {
   isSchema,

@@ -1,8 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
-import { excerpt, GLOB_KEYS, SUBTREE_KEYS, literalGlob } from '../../event/index.js';
+import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, SUBTREE_KEYS } from '../../event/index.js';
 import { warnOfTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
-import { escapeParameter } from '../../event/index.js';
 import { type TagValues, tagsOf } from './tag-values.js';
 
 /** The parameter names of a set of definitions, and whether using any other name is an error. */

@@ -1,9 +1,9 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
+import type { ParkedEvent } from '../../event/index.js';
 import { emptyTermWarning, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
 import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
-import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';

@@ -1,13 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Caller } from '../../base/index.js';
+import type { ParkedEvent } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import {
-  type Delivery,
-  ExpiredDeliveries,
-  type ParkedEvent,
-  type PullLimits,
-  type Settlement,
-} from '../../stream/index.js';
+import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
 import { ANY_GROUP, authorize } from '../auth/authorize.js';
 import { originOf } from '../auth/filter-origin.js';
 import type { AppendAdmission } from '../produce/append-admission.js';

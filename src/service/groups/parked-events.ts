@@ -1,5 +1,12 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { compileNamespaces, type EventId, formatEventId, parseEventId } from '../../event/index.js';
+import {
+  compileNamespaces,
+  type EventId,
+  formatEventId,
+  type ParkedEvent,
+  parkedEventOf,
+  parseEventId,
+} from '../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -7,7 +14,7 @@ import {
   type Unparking,
   without,
 } from '../../machine/stream/index.js';
-import { type ParkedEvent, parkedEventOf, type Stream } from '../../stream/index.js';
+import type { Stream } from '../../stream/index.js';
 import type { Scope } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
 import { countOf } from '../read/read-request.js';

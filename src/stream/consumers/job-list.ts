@@ -1,13 +1,13 @@
 import { withTimeout } from '../../async/index.js';
 import { FlotillaError, type JobReason, LIMITS } from '../../base/index.js';
-import { type Event, formatEventId, tagOfKey } from '../../event/index.js';
+import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import type { Job } from './jobs.js';
 import type { DeliveryLeases } from './leases.js';
 import type { OpenEvent } from './open-event.js';
-import { parkedEventOf, parkedNamespaces } from './parked.js';
+import { parkedNamespaces } from './parked.js';
 import { keyFilter, openFilter } from './selected.js';
 import { type CountedLog, scanToCount } from './tally.js';
 import type { WorkingSet } from './working-set.js';

@@ -1,8 +1,9 @@
 import { CounterSet, firstWhere, LIMITS } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
+import { parkedEventOf } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ScannedLog } from './log-scan.js';
-import { parkedCopies, parkedEventOf } from './parked.js';
+import { parkedCopies } from './parked.js';
 import { rangeOf } from './tally.js';
 
 /** The counters of a parked event and of its parked copy. */

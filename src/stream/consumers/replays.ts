@@ -1,8 +1,9 @@
 import type { Event } from '../../event/index.js';
+import { parkedEventOf } from '../../event/index.js';
 import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
 import type { ScannedLog } from './log-scan.js';
-import { parkedCopies, parkedEventOf } from './parked.js';
+import { parkedCopies } from './parked.js';
 
 /** A parked event to redeliver, and the counter range of parked copies that is settled with it. */
 export interface Replay {

@@ -1,13 +1,12 @@
 import { runSliced } from '../../async/index.js';
 import { counter, FlotillaError, LIMITS, type Work } from '../../base/index.js';
-import { ERASED_NAMESPACE, type Event } from '../../event/index.js';
+import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../event/index.js';
 import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../wire/index.js';
 import { queued } from '../schedule/due-copies.js';
 import { firstOf, retryIfOvertaken } from '../stream-group.js';
 import type { Backoffs } from './backoffs.js';
 import type { ScannedLog } from './log-scan.js';
 import type { OpenEvent } from './open-event.js';
-import { parkedEventOf } from './parked.js';
 
 const EVENTS_AT_ONCE = 256;
 

@@ -1,10 +1,19 @@
 import { actorId, counter, finish } from '../../base/index.js';
-import { asUnstored, ERASED_NAMESPACE, type Event, type EventId, type NewEvent } from '../../event/index.js';
+import {
+  asUnstored,
+  ERASED_NAMESPACE,
+  type Event,
+  type EventId,
+  eventBehind,
+  isDueNamespace,
+  type NewEvent,
+  originalOf,
+  PARKED_ROOT,
+  parkedEventOf,
+} from '../../event/index.js';
 import type { ErasureSelector, Filter } from '../../wire/index.js';
 import { SelectedTags } from '../added-tags/selected-tags.js';
-import { eventBehind, PARKED_ROOT, parkedEventOf } from '../consumers/parked.js';
 import { DEAD_LETTERS } from '../event-checks.js';
-import { isDueNamespace, originalOf } from '../schedule/due-copies.js';
 
 /** Decides whether an erasure covers an event, either directly or as the copy of a selected event. */
 export class ErasureMatcher {

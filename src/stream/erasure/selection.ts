@@ -1,12 +1,19 @@
 import { CounterSet, counter, LIMITS } from '../../base/index.js';
-import { ANY_NAMESPACE, type Event, NAME_END, type NamespaceFilter } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  dueNamespace,
+  type Event,
+  isDueNamespace,
+  NAME_END,
+  type NamespaceFilter,
+  PARKED_ROOT,
+} from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
 import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
-import { PARKED_ROOT } from '../consumers/parked.js';
 import { DEAD_LETTERS } from '../event-checks.js';
 import type { EventLookup, LastBatch } from '../event-lookup.js';
-import { dueCopiesOf, dueNamespace, isDueNamespace } from '../schedule/due-copies.js';
+import { dueCopiesOf } from '../schedule/due-copies.js';
 import { firstOf, retryIfOvertaken } from '../stream-group.js';
 import { ErasureMatcher, isBelow } from './matcher.js';
 

@@ -1,6 +1,5 @@
-import { type Event, NAME_END } from '../../event/index.js';
+import { dueNamespace, type Event, NAME_END, originalOf } from '../../event/index.js';
 import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
-import { dueNamespace, originalOf } from './due-copies.js';
 
 /**
  * Whether a scheduled event that is no longer pending was released, as opposed to cancelled. Events are released in the

@@ -1,6 +1,7 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { LIMITS, type LogIndex } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
+import { dueCopy } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   END_OF_SCHEDULE,
@@ -13,7 +14,6 @@ import {
 } from '../../machine/stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import type { RetentionHold, StreamOptions } from '../stream-group.js';
-import { dueCopy } from './due-copies.js';
 import { DueTimer } from './due-timer.js';
 import { hasDueCopy } from './find-due-copy.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';

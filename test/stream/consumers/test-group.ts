@@ -1,5 +1,6 @@
 import { present } from '../../../src/base/index.js';
 import type { Event } from '../../../src/event/index.js';
+import { parkedEventOf } from '../../../src/event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -7,7 +8,7 @@ import {
   isIn,
   mergeRanges,
 } from '../../../src/machine/stream/index.js';
-import { parkedCopies, parkedEventOf } from '../../../src/stream/consumers/parked.js';
+import { parkedCopies } from '../../../src/stream/consumers/parked.js';
 import type {
   ConsumerGroupStats,
   ConsumerHandle,

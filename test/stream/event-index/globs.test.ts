@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { finish, LIMITS, seededRandom } from '../../../src/base/index.js';
 import {
   compileQuery,
+  dueNamespace,
   ERASED_NAMESPACE,
   type Event,
   formatEventId,
@@ -14,7 +15,7 @@ import {
 import { selected } from '../../../src/stream/consumers/selected.js';
 import { ComponentPattern, componentKeysOf } from '../../../src/stream/event-index/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { dueNamespace, withDueCopies } from '../../../src/stream/schedule/due-copies.js';
+import { withDueCopies } from '../../../src/stream/schedule/due-copies.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';
 import { scaled } from '../../support/scale.js';
 import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
