@@ -21,7 +21,7 @@ const OPTIONS = {
   nodes: count('nodes in the cluster', 3),
 };
 const MAPPING = [
-  'namespace=/{stream}/{type}',
+  'namespace=/{stream:path}/{type}',
   'type={type}',
   'data={data}',
   'occurredAt={created_at}',

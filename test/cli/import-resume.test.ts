@@ -15,8 +15,8 @@ const MAP = ['namespace=/{id}', 'data={note}'];
 const ignore = (): void => undefined;
 const { signal } = new AbortController();
 
-function run(client: FlotillaClient, content: string | string[], map = MAP) {
-  const entries = () => entriesOf(content, map);
+function run(client: FlotillaClient, content: string | string[], map = MAP, fromLine?: number) {
+  const entries = () => entriesOf(content, map, { fromLine });
   const job = {
     entries,
     omissions: new Omissions(ignore),
@@ -26,7 +26,7 @@ function run(client: FlotillaClient, content: string | string[], map = MAP) {
     onProgress: ignore,
     onReceivers: ignore,
   };
-  return new NamedImport(client, job, 'file', map.length).run();
+  return new NamedImport(client, job, `file${fromLine ?? ''}`, map.length).run();
 }
 
 test(
@@ -43,6 +43,18 @@ test(
     await Promise.all([run(client, grown), run(client, grown)]);
     assert.deepEqual(await run(client, grown), { count: 0, total: 4 });
     assert.deepEqual(await textsOf(client.read()), ['a', 'b', 'c', 'd']);
+  }),
+);
+
+test(
+  'after an erased row is deleted from the file, the advised line imports exactly the new rows',
+  withTestCluster({ nodes: 1 }, async ({ client }) => {
+    await run(client, 'id,note\n1,a\n2,b\n3,c\n');
+    await client.erase({ glob: '/2' });
+    const grown = 'id,note\n1,a\n3,c\n4,d\n5,e\n';
+    await assert.rejects(run(client, grown), /erasure.*--from-line.*line 5 minus the number of deleted lines/);
+    await run(client, grown, MAP, 5 - 1);
+    assert.deepEqual(await textsOf(client.read()), ['a', 'c', 'd', 'e']);
   }),
 );
 
