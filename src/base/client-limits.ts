@@ -25,6 +25,12 @@ export const CLIENT_LIMITS = {
   /** A replica that starts with a longer backlog than this forwards requests until it has caught up. */
   catchUpRecords: 4096,
 
+  // Silent nodes
+  /** A connection is abandoned if its node has sent nothing for this long although a response is due. */
+  clientSilenceMs: 6000,
+  /** The slowest upload for which that time is extended. Buffers on the way hide how much has arrived. */
+  clientUploadBytesPerMs: 32,
+
   // Sessions
   /** Frames in one message. */
   sessionFrames: 64,

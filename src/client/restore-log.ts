@@ -6,7 +6,8 @@ import { replicasOf } from './admin.js';
 import { checkOptions, checkText } from './arguments.js';
 import { withRetry } from './connection/call-with-retry.js';
 import { connected } from './connection/connected.js';
-import { KEEPALIVE } from './connection/connection-pool.js';
+import { refreshMembersDuring } from './connection/member-discovery.js';
+import { KEEPALIVE } from './connection/plain-calls.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, linkSignals } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
@@ -51,7 +52,8 @@ export async function restoreLog(
         await connected(client, call, retry.attemptTimeoutMs());
         retry.recordResponse();
         const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
-        return await awaitResponse(call, send(call, start, copy));
+        const progress = refreshMembersDuring(context, client, call, (failure) => call.cancel(failure));
+        return await awaitResponse(call, send(call, start, copy, progress));
       } finally {
         call.cancel();
         client.close();
@@ -62,14 +64,20 @@ export async function restoreLog(
   }
 }
 
-async function send(call: Call, start: proto.RestoreStart, { checkpoint, records }: LogCopy): Promise<void> {
+async function send(
+  call: Call,
+  start: proto.RestoreStart,
+  { checkpoint, records }: LogCopy,
+  written: () => void,
+): Promise<void> {
   await call.send({ content: { $case: 'start', value: start } });
   for (let offset = 0; offset < checkpoint.byteLength; offset += LIMITS.snapshotChunkBytes) {
     const value = checkpoint.subarray(offset, offset + LIMITS.snapshotChunkBytes);
-    await call.send({ content: { $case: 'checkpoint', value } });
+    await call.send({ content: { $case: 'checkpoint', value } }, written);
   }
   for await (const some of records())
-    for (const part of messagesOf(some)) await call.send({ content: { $case: 'records', value: { records: part } } });
+    for (const part of messagesOf(some))
+      await call.send({ content: { $case: 'records', value: { records: part } } }, written);
   await call.send({ content: { $case: 'end', value: {} } });
   call.end();
 }

@@ -8,16 +8,23 @@ export function allowSilence(session: Http2Session, ms: number): void {
   ALLOWED_SILENCE_MS.set(session, Math.max(ms, ALLOWED_SILENCE_MS.get(session) ?? 0));
 }
 
-/** Pings a connection and closes it if it does not respond. In grpc-js, all connections share one timeout. */
+/** Pings a connection and closes it if it stays silent. In grpc-js, all connections share one timeout. */
 export function keepAlive(session: Http2Session): void {
   let timer: NodeJS.Timeout | undefined;
   const after = (ms: number, action: () => void): void => {
     clearTimeout(timer);
     timer = setTimeout(action, ms).unref();
   };
+  // The answer may be queued behind a large request on a slow link, so any bytes extend the wait.
+  const awaitAnswer = (): void => {
+    const bytesRead = session.socket?.bytesRead;
+    const check = (): void =>
+      session.destroyed || session.socket.bytesRead === bytesRead ? session.destroy() : awaitAnswer();
+    after(LIMITS.keepaliveTimeoutMs, () => after(ALLOWED_SILENCE_MS.get(session) ?? 0, check));
+  };
   const ping = (): void => {
     if (session.destroyed) return;
-    after(LIMITS.keepaliveTimeoutMs, () => after(ALLOWED_SILENCE_MS.get(session) ?? 0, () => session.destroy()));
+    awaitAnswer();
     session.ping((error) => {
       if (error === null) after(LIMITS.keepaliveTimeMs, ping);
       else session.destroy();

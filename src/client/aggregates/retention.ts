@@ -1,17 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
-import { proto } from '../../wire/index.js';
-import { streamInfoFrom } from '../admin.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
+import { fetchFirstCounter, sampleFirstCounter } from '../compat/first-counter.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { warnOnce } from '../warnings.js';
-
-/**
- * Nodes older than 0.2.0 report retention only in a separate call. If that call can only lead to a warning, it is made
- * at most once per this interval.
- */
-const CHECK_INTERVAL_MS = 1000;
-
-const lastCheckMs = new WeakMap<ClientContext, number>();
 
 /**
  * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
@@ -29,26 +19,4 @@ export async function checkRetention(
   if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
   const advice = "pass { history: 'complete' } to fail instead, or { history: 'partial' } to accept this";
   warnOnce('FLOTILLA_PARTIAL_AGGREGATE', `${problem}; ${advice}`, `retention ${context.incarnation.first}`);
-}
-
-async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
-  const request = { stream: context.stream };
-  const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
-    signal,
-  });
-  const { nextCounter, events } = streamInfoFrom(response);
-  return nextCounter - events;
-}
-
-async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
-  const nowMs = performance.now();
-  if (nowMs - (lastCheckMs.get(context) ?? Number.NEGATIVE_INFINITY) < CHECK_INTERVAL_MS) return 0;
-  lastCheckMs.set(context, nowMs);
-  try {
-    return await fetchFirstCounter(context, signal);
-  } catch (error) {
-    // This check only produces a warning, so its failure must not fail the load.
-    if (error instanceof FlotillaError && !error.retryable) lastCheckMs.set(context, Number.POSITIVE_INFINITY);
-    return 0;
-  }
 }

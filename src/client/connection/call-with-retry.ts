@@ -2,7 +2,6 @@ import { type FlotillaError, present, toFlotillaError } from '../../base/index.j
 import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
 import {
   CARRIED,
-  isUnknownMethod,
   type MethodNames,
   probeError,
   type RequestOf,
@@ -10,10 +9,11 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import { orPlain } from '../compat/plain-transport.js';
 import { requireNodeSupport } from './learned-version.js';
+import { plainUnary } from './plain-calls.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
-import { linkSignals } from './signals.js';
 
 export interface RetryOptions extends AttemptOptions {
   /** Whether to retry after an error that is not normally retryable. */
@@ -125,7 +125,7 @@ export async function fetchVersions(
 
 /** Makes one attempt, within the session if that carries the method, or else over a pooled connection. */
 export async function callNode<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
-  { pool, closing }: ClientContext,
+  context: ClientContext,
   address: string,
   service: Service,
   name: Name,
@@ -134,24 +134,22 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
 ): Promise<ResponseOf<Service, Name>> {
   const method = carriedMethodOf(service, name);
   // `listMembers` is the probe before a write, and must test the connection that the write will use.
-  const session = method === undefined || method === CARRIED.listMembers ? undefined : pool.session(address);
-  try {
-    if (session !== undefined) return await session.unaryOf(service, name, request, call, closing);
-  } catch (error) {
-    if (!isUnknownMethod(toFlotillaError(error))) throw error;
-  }
-  const plain = async (): Promise<ResponseOf<Service, Name>> => {
-    const connection = pool.connection(address, 'calls');
-    const { signal, release } = linkSignals([closing, call.signal]);
-    try {
-      return await connection.unaryOf(service, name, request, { timeoutMs: call.timeoutMs, signal });
-    } catch (error) {
-      pool.dropIfBroken(connection);
-      throw error;
-    } finally {
-      release();
-    }
-  };
-  if (method !== CARRIED.get) return await plain();
-  return await pool.plainReads(address).run((request as proto.GetRequest).stream, [closing, call.signal], plain);
+  if (method === undefined || method === CARRIED.listMembers)
+    return await plainUnary(context, service, name, request, { address, ...call });
+  return await callInSession(context, address, service, name, request, call);
+}
+
+/** Makes one attempt at a method that sessions carry. */
+export function callInSession<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
+  context: ClientContext,
+  address: string,
+  service: Service,
+  name: Name,
+  request: RequestOf<Service, Name>,
+  call: AttemptLimits,
+): Promise<ResponseOf<Service, Name>> {
+  const { pool, closing } = context;
+  return orPlain(pool.session(address)?.unaryOf(service, name, request, call, closing), () =>
+    pool.plain(address).unary(context, service, name, request, { address, ...call }),
+  );
 }

@@ -1,13 +1,14 @@
 import { setMaxListeners } from 'node:events';
-import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { CARRIED, type CarriedMethod, type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
+import { LIMITS } from '../../base/index.js';
+import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import { orPlain, PlainTransport } from '../compat/plain-transport.js';
 import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { LearnedVersion } from './learned-version.js';
 import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
-import { PlainReads } from './plain-reads.js';
+import { type Connection, KEEPALIVE, type Lane } from './plain-calls.js';
 import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
 import { ClientSession } from './session/client-session.js';
 import { SessionDuplex } from './session/session-duplex.js';
@@ -17,21 +18,6 @@ import { SessionDuplex } from './session/session-duplex.js';
  * `main`: all steady work. `scans`: reads that are probably large. `batches`: the large appends of a shared pool.
  */
 export type SessionKind = 'main' | 'scans' | 'batches';
-
-/**
- * The connections for plain calls. `calls`: calls with one response. `bulk`: listings, backups, and scans of a node
- * without sessions. `reads`: small reads of such a node. `appends`: a shared pool's producers on such a node.
- * `publishes`: non-durable events.
- */
-export type Lane = 'calls' | 'reads' | 'bulk' | `appends ${number}` | 'publishes';
-
-export type Connection = RpcClient<typeof proto.EventServiceDefinition>;
-
-/** Keepalive settings, which determine how quickly a paused or disconnected node is detected. */
-export const KEEPALIVE = {
-  keepaliveTimeMs: LIMITS.clientKeepaliveTimeMs,
-  keepaliveTimeoutMs: LIMITS.clientKeepaliveTimeoutMs,
-} as const;
 
 /** A healthy read can be silent for a long time, so only pings reveal that its node is gone. */
 const READ_KEEPALIVE = {
@@ -50,11 +36,7 @@ interface NodeLinks {
   readonly sessions: Partial<Record<SessionKind, ClientSession>>;
   readonly lanes: Map<Lane, Connection>;
   readonly crowd: { busy: number };
-  readonly plainReads: PlainReads;
-  /** Set if the node does not support sessions. They are not tried again before this time. */
-  plainUntilMs: number;
-  /** The number of calls that have been assigned to the `appends` lanes. */
-  plainProduceCalls: number;
+  readonly plain: PlainTransport;
 }
 
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
@@ -99,19 +81,24 @@ export class ConnectionPool {
     return connection;
   }
 
-  plainReads(address: string): PlainReads {
-    return this.nodeAt(address).plainReads;
+  get isShared(): boolean {
+    return this.clients.size > 1;
+  }
+
+  /** The transport for a node without sessions. */
+  plain(address: string): PlainTransport {
+    return this.nodeAt(address).plain;
   }
 
   /**
-   * Returns a session, on which the caller must start a call at once, or undefined if the node is known to need plain
-   * calls. If a call fails with `isUnknownMethod`, that has just become known.
+   * Returns a session, on which the caller must start a call at once, or undefined if the node is known to have none.
+   * Pass the call to `orPlain`.
    */
   session(address: string, kind: SessionKind = 'main'): ClientSession | undefined {
     const node = this.nodeAt(address);
     const known = node.sessions[kind];
     if (known?.acceptsCalls === true) return known;
-    if (performance.now() < node.plainUntilMs || this.closing.signal.aborted) return undefined;
+    if (node.plain.isNeeded || this.closing.signal.aborted) return undefined;
     const refresh = (): void => void (session.isReading && tryRefreshMembers(this.context, session));
     const timer = setInterval(refresh, MEMBER_REFRESH_MS).unref();
     const session: ClientSession = new ClientSession(address, {
@@ -121,8 +108,7 @@ export class ConnectionPool {
       onClosed: (failure) => {
         clearInterval(timer);
         this.sessions.delete(session);
-        if (failure !== undefined && isUnknownMethod(failure))
-          node.plainUntilMs = performance.now() + LIMITS.sessionProbeMs;
+        if (failure !== undefined) node.plain.sessionFailed(failure);
       },
     });
     node.sessions[kind] = session;
@@ -143,29 +129,24 @@ export class ConnectionPool {
     events: ProduceCallEvents,
     isOrdered: boolean,
   ): Promise<ProduceCall> {
-    const open = (session: ClientSession | undefined, to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> =>
-      session === undefined
-        ? this.plainProduce(address, timeoutMs, to)
-        : duplexIn(session, CARRIED.produce, timeoutMs, to);
-    const main = this.session(address);
-    const call = new ProduceCall((to) => open(main, to), {
-      events,
-      isOrdered,
-      onUnserved: () => main?.recordUnserved(),
-      crowd: this.clients.size > 1 ? this.nodeAt(address).crowd : { busy: 0 },
-      // A plain call needs one copy less, but the clients of many streams must not need a connection each.
-      openBulk: main && ((to) => open(this.clients.size > 1 ? this.session(address, 'batches') : undefined, to)),
-    });
-    try {
+    const open = async (session?: ClientSession): Promise<ProduceCall> => {
+      const openMain = (to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> =>
+        session ? duplexIn(session, CARRIED.produce, timeoutMs, to) : this.plain(address).produce(timeoutMs, to);
+      const call = new ProduceCall(openMain, {
+        events,
+        isOrdered,
+        onUnserved: () => session?.recordUnserved(),
+        crowd: this.isShared ? this.nodeAt(address).crowd : { busy: 0 },
+        openBulk: session && ((to) => this.produceBulk(address, timeoutMs, to)),
+      });
       await call.opened;
       return call;
-    } catch (error) {
-      if (main === undefined || !isUnknownMethod(toFlotillaError(error))) throw error;
-      return await this.produce(address, timeoutMs, events, isOrdered);
-    }
+    };
+    const main = this.session(address);
+    return await orPlain(main && open(main), open);
   }
 
-  /** Starts a Consume call. If it fails to open with `isUnknownMethod`, the next one will be a plain call. */
+  /** Starts a Consume call. If it fails to open because the node has no sessions, the next one is a plain call. */
   consume(
     address: string,
     timeoutMs: number,
@@ -173,10 +154,7 @@ export class ConnectionPool {
   ): DuplexCall<proto.ConsumeRequest> {
     const session = this.session(address);
     if (session !== undefined) return duplexIn(session, CARRIED.consume, timeoutMs, events);
-    // The pings of grpc-js would time out while a handler blocks the process.
-    const options = { keepaliveTimeMs: -1, cluster: this.context.cluster };
-    const client = new RpcClient(proto.GroupServiceDefinition, address, options);
-    return plainCall(client, client.duplex('consume'), timeoutMs, events);
+    return this.plain(address).consume(timeoutMs, events);
   }
 
   /**
@@ -190,17 +168,13 @@ export class ConnectionPool {
     connection.close();
   }
 
-  private plainProduce(
-    address: string,
-    timeoutMs: number,
-    events: ProduceCallEvents,
-  ): DuplexCall<proto.ProduceRequest> {
-    if (this.clients.size > 1) {
-      const turn = this.nodeAt(address).plainProduceCalls++ % LIMITS.plainProduceConnections;
-      const shared = this.connection(address, `appends ${turn}`);
-      return plainCall(shared, shared.duplex('produce'), timeoutMs, events, () => this.dropIfBroken(shared));
-    }
-    const own = new RpcClient(proto.EventServiceDefinition, address, { cluster: this.context.cluster, ...KEEPALIVE });
+  private produceBulk(address: string, timeoutMs: number, events: ProduceCallEvents): DuplexCall<proto.ProduceRequest> {
+    // A plain call needs one copy less, but the clients of many streams must not need a connection each.
+    const session = this.isShared ? this.session(address, 'batches') : undefined;
+    if (session !== undefined) return duplexIn(session, CARRIED.produce, timeoutMs, events);
+    // A ping would wait behind the upload. `ProduceCall` detects a silent node instead.
+    const options = { cluster: this.context.cluster, keepaliveTimeMs: -1 };
+    const own = new RpcClient(proto.EventServiceDefinition, address, options);
     return plainCall(own, own.duplex('produce'), timeoutMs, events);
   }
 
@@ -213,9 +187,7 @@ export class ConnectionPool {
       sessions: {},
       lanes: new Map(),
       crowd: { busy: 0 },
-      plainReads: new PlainReads(),
-      plainUntilMs: 0,
-      plainProduceCalls: 0,
+      plain: new PlainTransport(address, this, this.context.cluster),
     };
     this.nodes.set(address, node);
     return node;

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { RpcClient, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import type { Hosts } from './hosts.js';
@@ -50,25 +50,51 @@ export class MemberDiscovery {
 /**
  * Refreshes the member list periodically until the call ends. A tail or a consumer may stay connected to one node while
  * all the others are replaced.
+ *
+ * Behind a proxy, the refresh is also a plain call's only evidence of a working node. `onSilent` is called if one gets
+ * no response within the client's timeout, unless the call has reported progress through the returned function.
  */
 export function refreshMembersDuring(
-  context: DiscoveryContext,
-  connection: Connection,
+  context: DiscoveryContext & { readonly timeoutMs: number },
+  connection: Connection & { readonly address: string },
   call: { readonly ended: Promise<unknown> },
-): void {
-  const timer = setInterval(() => void tryRefreshMembers(context, connection), MEMBER_REFRESH_MS).unref();
-  void call.ended.then(() => clearInterval(timer));
+  onSilent?: (failure: FlotillaError) => void,
+): () => void {
+  const ended = new AbortController();
+  const timeoutMs = onSilent ? Math.max(context.timeoutMs, LIMITS.clientSilenceMs) : LIMITS.clientOverdueMs;
+  let steps = 0;
+  let isRefreshing = false;
+  const refresh = async (): Promise<void> => {
+    const stepsBefore = steps;
+    isRefreshing = true;
+    const failure = await refreshMembers({ hosts: context.hosts, closing: ended.signal }, connection, timeoutMs);
+    isRefreshing = false;
+    if (failure?.code === 'DEADLINE_EXCEEDED' && steps === stepsBefore)
+      onSilent?.(new FlotillaError('OUTCOME_UNKNOWN', `${connection.address} is not responding`));
+  };
+  const timer = setInterval(() => void (isRefreshing || refresh()), MEMBER_REFRESH_MS).unref();
+  void call.ended.then(() => {
+    clearInterval(timer);
+    if (isRefreshing) ended.abort();
+  });
+  return () => void steps++;
 }
 
 /** Fetches the member list and adds its addresses to `hosts`. Returns false if the request fails. */
-export async function tryRefreshMembers(
-  { hosts, closing }: DiscoveryContext,
+export async function tryRefreshMembers(context: DiscoveryContext, connection: Connection): Promise<boolean> {
+  return (await refreshMembers(context, connection, LIMITS.clientOverdueMs)) === undefined;
+}
+
+async function refreshMembers(
+  { hosts, closing: signal }: DiscoveryContext,
   connection: Connection,
-): Promise<boolean> {
-  const call = { timeoutMs: LIMITS.clientOverdueMs, signal: closing };
-  const listed = await connection
-    .unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call)
-    .catch(() => undefined);
-  for (const { address } of listed?.members ?? []) hosts.learn(address);
-  return listed !== undefined;
+  timeoutMs: number,
+): Promise<FlotillaError | undefined> {
+  try {
+    const listed = await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, { timeoutMs, signal });
+    for (const { address } of listed.members) hosts.learn(address);
+    return undefined;
+  } catch (error) {
+    return toFlotillaError(error);
+  }
 }

@@ -2,6 +2,7 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { MESSAGE_BYTES_MAX } from '../../rpc/index.js';
 import { failureFromProto, failureToProto, type proto } from '../../wire/index.js';
 import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.js';
+import { ResponseTimer } from './response-timer.js';
 
 export type ProduceCallEvents = DuplexEvents<proto.ProduceResponse>;
 
@@ -21,6 +22,10 @@ interface Route {
   readonly call: DuplexCall<proto.ProduceRequest>;
   isOpen: boolean;
   inFlight: number;
+  /** The largest batch since the route was last idle. */
+  largestBytes: number;
+  /** Detects a silent node, unless the main session does that. A proxy may send each route to another node. */
+  readonly silence: ResponseTimer | undefined;
 }
 
 interface HeldBatch {
@@ -55,7 +60,7 @@ export class ProduceCall {
 
   constructor(open: (events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>, options: ProduceCallOptions) {
     this.options = options;
-    this.main = this.routeOver(open);
+    this.main = this.routeOver(open, options.openBulk === undefined);
     this.main.isOpen = true;
   }
 
@@ -81,8 +86,10 @@ export class ProduceCall {
     if (!this.isClosed && this.inFlight > 0) this.options.onUnserved();
     this.isClosed = true;
     this.setBusy(false);
-    this.main.call.close();
-    this.bulk?.call.close();
+    for (const route of [this.main, this.bulk]) {
+      route?.silence?.close();
+      route?.call.close();
+    }
   }
 
   private get inFlight(): number {
@@ -108,6 +115,8 @@ export class ProduceCall {
     this.setBusy(true);
     const bytes = request.packed?.body.byteLength ?? 0;
     if (bytes <= BODY_BYTES_MAX) {
+      route.largestBytes = Math.max(bytes, route.inFlight > 1 ? route.largestBytes : 0);
+      route.silence?.begin();
       route.call.send(request, written);
       return;
     }
@@ -129,7 +138,7 @@ export class ProduceCall {
   }
 
   private openBulk(open: NonNullable<ProduceCallOptions['openBulk']>): Route {
-    const route = this.routeOver(open);
+    const route = this.routeOver(open, true);
     route.call.opened.then(
       () => {
         route.isOpen = true;
@@ -140,18 +149,26 @@ export class ProduceCall {
     return route;
   }
 
-  private routeOver(open: NonNullable<ProduceCallOptions['openBulk']>): Route {
+  private routeOver(open: NonNullable<ProduceCallOptions['openBulk']>, isTimed: boolean): Route {
     const call = open({
       onResponse: (response) => this.answered(route, response),
       onEnd: (failure) => this.ended(route, failure),
     });
-    const route: Route = { call, isOpen: false, inFlight: 0 };
+    const silence = isTimed
+      ? new ResponseTimer(
+          () => LIMITS.clientSilenceMs + uploadMsOf(route.largestBytes),
+          () => this.ended(route, new FlotillaError('OUTCOME_UNKNOWN', `${call.connection.address} is not responding`)),
+        )
+      : undefined;
+    const route: Route = { call, isOpen: false, inFlight: 0, largestBytes: 0, silence };
     return route;
   }
 
   private answered(route: Route, response: proto.ProduceResponse): void {
     const { outcome } = response;
     if (outcome?.$case !== 'leader') route.inFlight--;
+    if (route.inFlight > 0) route.silence?.restart(performance.now());
+    else route.silence?.end();
     if (outcome?.$case === 'failure') {
       const failure = failureFromProto(outcome.value);
       if (this.options.isOrdered && (failure.retryable || failure.uncertain)) this.refusing = route;
@@ -171,6 +188,9 @@ export class ProduceCall {
     const why = 'the connections to the node ended before all batches were answered';
     this.ending = { failure: isAmbiguous ? new FlotillaError('OUTCOME_UNKNOWN', why, { cause: failure }) : failure };
     route.inFlight = 0;
+    route.silence?.close();
+    // The connection is lost or silent, so the other route is not worth waiting for.
+    if (failure?.uncertain === true) for (const each of [this.main, this.bulk]) if (each) each.inFlight = 0;
     this.endIfDrained();
   }
 
@@ -184,6 +204,11 @@ export class ProduceCall {
     this.options.crowd.busy += Number(isBusy) - Number(this.isBusy);
     this.isBusy = isBusy;
   }
+}
+
+/** How long a batch may take to arrive over a slow link. */
+export function uploadMsOf(bytes: number): number {
+  return bytes > LIMITS.sessionBatchBytes ? bytes / LIMITS.clientUploadBytesPerMs : 0;
 }
 
 /** The node subtracts the age of a resent batch from the time at which its call opened, so the wait must be added. */

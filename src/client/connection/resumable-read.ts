@@ -1,5 +1,6 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { ReadAttempt, Responses } from './read-transports.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { type Responses, StalledRead } from './plain-calls.js';
+import type { ReadAttempt } from './read-transports.js';
 import { type ClientContext, type RetryOverride, RetryState } from './retry-state.js';
 
 /**
@@ -8,6 +9,8 @@ import { type ClientContext, type RetryOverride, RetryState } from './retry-stat
  * only the usual timeout, because the election is over by then.
  */
 const FIRST_RESPONSE_TIMEOUT_FACTOR = 1.65;
+
+const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** A read that survives reconnects. It tracks its position and requests only the remainder. */
 export interface ResumableRead<Response, Item> {
@@ -79,12 +82,14 @@ class ReadCursor<Response, Item> {
   private readonly retry: RetryState;
   private responses: Responses<Response> | undefined;
   private isAccepted = false;
+  private stallTimeoutMs: number;
   /** The node that just timed out after the extended wait for an election. */
   private waitedAt: string | undefined;
 
   constructor(context: ClientContext, read: ResumableRead<Response, Item>, stop: AbortSignal | undefined) {
     this.context = context;
     this.read = read;
+    this.stallTimeoutMs = Math.max(context.timeoutMs / 2, LIMITS.clientSilenceMs);
     this.signals = [read.signal, stop];
     this.retry = new RetryState(context, { isRead: true, signal: read.signal, stop });
   }
@@ -128,7 +133,9 @@ class ReadCursor<Response, Item> {
       waitedAt !== undefined && waitedAt !== address ? 1 : FIRST_RESPONSE_TIMEOUT_FACTOR,
     );
     this.isAccepted = false;
-    return this.read.open({ context, address, connectTimeoutMs: retry.attemptTimeoutMs(), beginTimeoutMs, signals });
+    const connectTimeoutMs = retry.attemptTimeoutMs();
+    const stallTimeoutMs = Math.min(this.stallTimeoutMs, TIMER_MAX_MS);
+    return this.read.open({ context, address, connectTimeoutMs, beginTimeoutMs, stallTimeoutMs, signals });
   }
 
   private take(response: Response): Item | undefined {
@@ -142,6 +149,11 @@ class ReadCursor<Response, Item> {
     const { read, retry } = this;
     const failure = cause ?? new FlotillaError('UNREACHABLE', `${retry.address} ended the read`);
     this.waitedAt = this.waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? retry.address : undefined;
+    if (failure instanceof StalledRead) {
+      // A working node may be building its index, which is no failure. Doubling lets any slow response arrive.
+      this.stallTimeoutMs *= 2;
+      retry.progress();
+    }
     const override = read.afterFailure?.(failure);
     if (override === 'at once') return;
     await retry.failed(failure, override);

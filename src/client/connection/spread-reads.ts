@@ -1,8 +1,9 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import { callInSession } from './call-with-retry.js';
+import type { Responses } from './plain-calls.js';
 import { avoid, type ReadTarget } from './read-spreader.js';
-import { eventResponses, laneOf, type ReadAttempt, type Responses } from './read-transports.js';
+import { eventResponses, laneOf, type ReadAttempt } from './read-transports.js';
 import type { ClientContext } from './retry-state.js';
 
 type Response = proto.ReadResponse | undefined;
@@ -135,22 +136,13 @@ async function moveHome(context: ClientContext, home: ReadTarget, leader: ReadTa
 }
 
 /** Connects in the background, because a replica's address may be unreachable from here, as in a container network. */
-async function probe({ pool, closing }: ClientContext, replica: ReadTarget): Promise<void> {
+async function probe(context: ClientContext, replica: ReadTarget): Promise<void> {
   replica.state = 'probing';
-  const { address } = replica;
-  const session = pool.session(address);
   try {
-    const call = { timeoutMs: LIMITS.clientSpreadMs, signal: closing };
-    await (session ?? pool.connection(address, 'reads')).unaryOf(
-      proto.ClusterServiceDefinition,
-      'listMembers',
-      {},
-      call,
-    );
+    const call = { timeoutMs: LIMITS.clientSpreadMs, signal: undefined };
+    await callInSession(context, replica.address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
     replica.state = 'usable';
-  } catch (error) {
-    if (session === undefined) pool.dropIfBroken(pool.connection(address, 'reads'));
-    if (session !== undefined && isUnknownMethod(toFlotillaError(error))) replica.state = 'unknown';
-    else avoid(replica, performance.now());
+  } catch {
+    avoid(replica, performance.now());
   }
 }

@@ -1,5 +1,6 @@
 import type { proto } from '../../wire/index.js';
-import { eventResponses, type ReadAttempt, type Responses } from './read-transports.js';
+import type { Responses } from './plain-calls.js';
+import { eventResponses, type ReadAttempt } from './read-transports.js';
 import { mayLeaveHome, recordTargets } from './spread-reads.js';
 
 /** A tail that is further behind than this number of events starts as a scan. */

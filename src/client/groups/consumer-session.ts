@@ -4,8 +4,9 @@ import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { isUnknownMethod, responseTimeoutError } from '../../rpc/index.js';
+import { responseTimeoutError } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../wire/index.js';
+import { orPlain } from '../compat/plain-transport.js';
 import { whenActive } from '../connection/active-version.js';
 import type { DuplexCall, DuplexEvents } from '../connection/duplex-call.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
@@ -223,20 +224,17 @@ export class ConsumerSession {
     return await traceSend(sending, withDefaults(events, defaults), (traced) => this.sendResponse(id, traced, terms));
   }
 
-  private async open(
+  private open(
     timeoutMs: number,
     events: DuplexEvents<proto.ConsumeResponse>,
-    mayFallBack = true,
   ): Promise<DuplexCall<proto.ConsumeRequest>> {
-    const call = this.context.pool.consume(this.address, timeoutMs, events);
-    this.call = call;
-    try {
+    const open = async (): Promise<DuplexCall<proto.ConsumeRequest>> => {
+      const call = this.context.pool.consume(this.address, timeoutMs, events);
+      this.call = call;
       await call.opened;
       return call;
-    } catch (error) {
-      if (!mayFallBack || !isUnknownMethod(toFlotillaError(error))) throw error;
-      return await this.open(timeoutMs, events, false);
-    }
+    };
+    return orPlain(open(), open);
   }
 
   private cancel(reason: FlotillaError): void {

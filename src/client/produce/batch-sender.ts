@@ -2,10 +2,13 @@ import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
+import { CompressionGate } from '../compat/compression-gate.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
+import { Alarm } from '../connection/alarm.js';
+import { uploadMsOf } from '../connection/produce-call.js';
+import { ResponseTimer } from '../connection/response-timer.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
 import { onAbort, STOPPED } from '../connection/signals.js';
-import { Alarm } from './alarm.js';
 import {
   abortedBeforeSend,
   isPermanentRejection,
@@ -18,13 +21,11 @@ import {
 } from './append-errors.js';
 import type { AppendTerms } from './append-options.js';
 import { type Batch, PendingCall } from './batch.js';
-import { CompressionGate } from './compression-gate.js';
 import { CongestionWindow } from './congestion-window.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
-import { ResponseTimer } from './response-timer.js';
 import type { Sequencer } from './sequencer.js';
 
 const BURST_BATCHES = 4;
@@ -186,8 +187,14 @@ export class BatchSender implements ProduceLinkEvents {
   private overdue(): void {
     const link = this.connection.current;
     if (link === undefined || this.pending.inFlightCount === 0 || this.switchToNewLeader(link)) return;
-    if (this.context.hosts.all.length === 1) this.responseTimer.begin();
+    if (this.context.hosts.all.length === 1 || this.mayBeUploading) this.responseTimer.begin();
     else this.dropLink(link, `has not answered for ${this.connection.overdueMs} ms`);
+  }
+
+  /** If a second node is late with a large batch too, the likely cause is the client's own link. */
+  private get mayBeUploading(): boolean {
+    const { first } = this.pending;
+    return first?.maybeProposed === true && performance.now() - first.sentMs < uploadMsOf(first.packed.body.byteLength);
   }
 
   /**

@@ -1,7 +1,8 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
-import type { ReadAttempt, Responses } from '../connection/read-transports.js';
+import type { Responses } from '../connection/plain-calls.js';
+import type { ReadAttempt } from '../connection/read-transports.js';
 import { resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { steadyTail } from '../connection/steady-tail.js';

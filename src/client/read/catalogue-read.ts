@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type CatalogueCopy, proto } from '../../wire/index.js';
-import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { plainResponses, type Responses } from '../connection/plain-calls.js';
+import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

@@ -1,7 +1,8 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
-import type { ReadAttempt, Responses } from '../connection/read-transports.js';
+import type { Responses } from '../connection/plain-calls.js';
+import type { ReadAttempt } from '../connection/read-transports.js';
 import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
 import type { ClientContext, RetryOverride } from '../connection/retry-state.js';
 import { spreadResponses } from '../connection/spread-reads.js';

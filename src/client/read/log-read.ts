@@ -8,7 +8,8 @@ import {
   proto,
   tailAfter,
 } from '../../wire/index.js';
-import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { plainResponses, type Responses } from '../connection/plain-calls.js';
+import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../option-check.js';
 

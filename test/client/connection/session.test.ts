@@ -145,13 +145,15 @@ function reportsOf(
   context: TestContext,
   activity: ReturnType<LivenessOptions['activity']>,
   ms: number,
-  answers = false,
+  answers: 'nothing' | 'pings' | 'all' = 'nothing',
 ) {
   context.mock.timers.enable({ apis: ['setInterval'] });
   const reports = new Set<string>();
-  const session = { ping: (done: (error: null) => void) => reports.add('ping') && answers && done(null) };
-  const liveness = new Liveness(Object.assign(new EventEmitter(), { session }) as unknown as ClientHttp2Stream, {
+  const session = { ping: (done: (error: null) => void) => reports.add('ping') && answers !== 'nothing' && done(null) };
+  const stream = Object.assign(new EventEmitter(), { session });
+  const liveness = new Liveness(stream as unknown as ClientHttp2Stream, {
     activity: () => activity,
+    probe: () => reports.add('probe') && answers === 'all' && stream.emit('data'),
     minTimeoutMs: () => 0,
     onSuspect: () => reports.add('suspect'),
     onDead: () => reports.add('dead'),
@@ -165,8 +167,11 @@ function reportsOf(
 
 test('readers leave a silent node sooner than consumers, and an unused session ends without pings', (context) => {
   assert.deepEqual(reportsOf(context, 'reading', 1100), ['ping', 'suspect']);
-  assert.deepEqual(reportsOf(context, 'attached', 5900), ['ping']);
-  assert.deepEqual(reportsOf(context, 'attached', 6000), ['ping', 'dead']);
-  assert.deepEqual(reportsOf(context, 'reading', 60_000, true), ['ping']);
+  assert.deepEqual(reportsOf(context, 'attached', 5900), ['probe']);
+  assert.deepEqual(reportsOf(context, 'attached', 6000), ['probe', 'dead']);
+  assert.deepEqual(reportsOf(context, 'reading', 60_000, 'all'), ['ping', 'probe']);
+  assert.deepEqual(reportsOf(context, 'reading', 3000, 'pings'), ['ping', 'probe', 'suspect']);
+  assert.deepEqual(reportsOf(context, 'attached', 6000, 'pings'), ['probe', 'dead']);
+  assert.deepEqual(reportsOf(context, 'uploading', 60_000), []);
   assert.deepEqual(reportsOf(context, 'idle', LIMITS.sessionIdleMs), ['unused']);
 });

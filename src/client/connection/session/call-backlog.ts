@@ -1,4 +1,4 @@
-import { BoundedQueue, LIMITS } from '../../../base/index.js';
+import { BoundedQueue, FlotillaError, LIMITS } from '../../../base/index.js';
 import type { SessionCall } from './session-call.js';
 
 /** The entries of streams without calls are kept for reuse, until this many others have been added. */
@@ -77,4 +77,8 @@ export class CallBacklog {
   private hasRoom({ unanswered }: StreamCalls): boolean {
     return this.unanswered < LIMITS.multiplexUnansweredCalls || unanswered < LIMITS.multiplexReservedCalls;
   }
+}
+
+export function tooManyReads(): FlotillaError {
+  return new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');
 }

@@ -7,6 +7,7 @@ import {
   type ClientDuplex,
   type ClusterPin,
   connectTimeoutError,
+  FrameQueue,
   frameOf,
   type MethodNames,
   Outbox,
@@ -19,9 +20,8 @@ import {
 } from '../../../rpc/index.js';
 import { decodeMessage, failureFromProto, proto } from '../../../wire/index.js';
 import { isUnserved } from '../duplex-call.js';
-import { tooManyReads } from '../plain-reads.js';
 import { clientClosed } from '../signals.js';
-import { CallBacklog } from './call-backlog.js';
+import { CallBacklog, tooManyReads } from './call-backlog.js';
 import { Deadlines } from './deadlines.js';
 import { Liveness } from './liveness.js';
 import { type Carrier, RequestCall, type SessionCall } from './session-call.js';
@@ -55,6 +55,7 @@ export class ClientSession implements Carrier {
   private readonly calls = new Map<number, SessionCall>();
   /** The calls that were started since the last flush. */
   private started: SessionCall[] = [];
+  private readonly probes = new FrameQueue();
   private readonly backlog = new CallBacklog();
   private readonly deadlines = new Deadlines<SessionCall>((call) => this.timeOut(call));
   /** `handshaking`: the connection is established, but the node has not accepted the session yet. */
@@ -207,14 +208,23 @@ export class ClientSession implements Carrier {
     const silence = (): FlotillaError => new FlotillaError('OUTCOME_UNKNOWN', `${this.address} is not responding`);
     this.liveness = new Liveness(stream, {
       activity: () => {
+        if (this.options.isBulk && this.producers > 0) return 'uploading';
         if (this.isReading || this.deadlines.size > 0) return 'reading';
         return this.calls.size === 0 ? 'idle' : 'attached';
       },
+      probe: () => this.probe(),
       minTimeoutMs: this.options.minTimeoutMs,
       onSuspect: () => this.abandonReads(silence()),
       onDead: () => this.close(silence()),
       onUnused: () => this.close(),
     });
+  }
+
+  /** Lists the members, which no rate limit counts. It is not among `calls`, because any response is enough. */
+  private probe(): void {
+    if (this.probes.frames.length > 0) return;
+    this.outbox.add(this.probes, { ...frameOf(this.nextCallId(), FrameKind.MESSAGE), method: CARRIED.listMembers.id });
+    this.outbox.schedule();
   }
 
   /** Timeouts start here, because the application may spend a long turn issuing thousands of calls. */

@@ -2,11 +2,16 @@ import type { ClientHttp2Stream } from 'node:http2';
 import { LIMITS } from '../../../base/index.js';
 
 export interface LivenessOptions {
-  /** `reading`: a call waits for the node and could use another one. `attached`: only producers and consumers. */
-  activity(): 'idle' | 'attached' | 'reading';
-  /** A lower limit for the ping timeouts, for a slow network. */
+  /**
+   * `reading`: a call waits for the node and could use another one. `attached`: only producers and consumers.
+   * `uploading`: large batches, behind which a ping would wait. Their producers detect silence themselves.
+   */
+  activity(): 'idle' | 'attached' | 'reading' | 'uploading';
+  /** Sends a request that the node answers at once, however busy the other calls are. */
+  probe(): void;
+  /** A lower limit for the timeouts, for a slow network. */
   minTimeoutMs(): number;
-  /** Called while a ping is overdue and calls are reading. */
+  /** Called while a ping or a probe is overdue and calls are reading. */
   onSuspect(): void;
   onDead(): void;
   onUnused(): void;
@@ -14,57 +19,84 @@ export interface LivenessOptions {
 
 const TICK_MS = LIMITS.clientReadKeepaliveTimeMs / 2;
 
+/** The silence before a probe, which is also the time that a read waits for its answer. */
+const PROBE_MS = LIMITS.clientSilenceMs / 4;
+
 /**
- * Pings a session's node when it has been silent. Unlike the keepalive of grpc-js, this counts timer ticks, so that
- * time during which this process was blocked or frozen does not count against the node.
+ * Checks a session's node when it has been silent. Pings are cheap and frequent, but a proxy answers them itself, so a
+ * longer silence also causes a probe within the session. Unlike the keepalive of grpc-js, this counts timer ticks, so
+ * that time during which this process was blocked or frozen does not count against the node.
  */
 export class Liveness {
   private readonly stream: ClientHttp2Stream;
   private readonly options: LivenessOptions;
   private readonly timer = setInterval(() => this.tick(), TICK_MS).unref();
+  /** The time since the node last sent data. */
   private silentMs = 0;
-  /** The silence since the outstanding ping. Undefined if there is none. */
-  private pingedMs: number | undefined;
+  /** The silence since the outstanding probe. Undefined if there is none. */
+  private probedMs: number | undefined;
+  /** The silence since the last ping was sent or answered. */
+  private pingMs = 0;
+  private awaitsPing = false;
 
   constructor(stream: ClientHttp2Stream, options: LivenessOptions) {
     this.stream = stream;
     this.options = options;
-    // Any data counts, because the response to a ping may be queued behind a large message.
-    stream.on('data', () => {
-      this.silentMs = 0;
-      this.pingedMs &&= 0;
-    });
+    // Any data counts, because an answer may be queued behind a large message.
+    stream.on('data', () => this.reset());
   }
 
   stop(): void {
     clearInterval(this.timer);
   }
 
+  private reset(): void {
+    this.silentMs = 0;
+    this.probedMs = undefined;
+    this.pingMs = 0;
+  }
+
   private tick(): void {
-    const { options } = this;
-    const activity = options.activity();
+    const activity = this.options.activity();
     this.silentMs += TICK_MS;
-    if (this.pingedMs !== undefined) {
-      this.pingedMs += TICK_MS;
-      if (this.pingedMs < options.minTimeoutMs()) return;
-      if (this.silentMs >= LIMITS.clientKeepaliveTimeMs + LIMITS.clientKeepaliveTimeoutMs) options.onDead();
-      else if (activity === 'reading' && this.pingedMs >= LIMITS.clientReadKeepaliveTimeoutMs) options.onSuspect();
-    } else if (activity === 'idle') {
-      if (this.silentMs >= LIMITS.sessionIdleMs) options.onUnused();
-    } else if (this.silentMs >= LIMITS[activity === 'reading' ? 'clientReadKeepaliveTimeMs' : 'clientKeepaliveTimeMs'])
-      this.ping();
+    this.pingMs += TICK_MS;
+    if (activity === 'uploading') this.reset();
+    else if (this.probedMs !== undefined) this.awaitProbe(this.probedMs + TICK_MS, activity === 'reading');
+    else if (activity === 'idle') {
+      if (this.silentMs >= LIMITS.sessionIdleMs) this.options.onUnused();
+    } else if (this.silentMs >= (activity === 'reading' ? PROBE_MS : LIMITS.clientKeepaliveTimeMs)) {
+      // Silence while there was nothing to answer does not count.
+      this.silentMs = Math.min(this.silentMs, LIMITS.clientKeepaliveTimeMs);
+      this.probedMs = 0;
+      this.options.probe();
+    }
+    if (activity === 'reading') this.checkPing();
+  }
+
+  private awaitProbe(probedMs: number, isReading: boolean): void {
+    const { options } = this;
+    this.probedMs = probedMs;
+    if (probedMs < options.minTimeoutMs()) return;
+    if (this.silentMs >= LIMITS.clientSilenceMs) options.onDead();
+    else if (isReading && probedMs >= PROBE_MS) options.onSuspect();
+  }
+
+  private checkPing(): void {
+    const { options, pingMs } = this;
+    if (!this.awaitsPing) {
+      if (pingMs >= LIMITS.clientReadKeepaliveTimeMs) this.ping();
+    } else if (pingMs >= Math.max(LIMITS.clientReadKeepaliveTimeoutMs, options.minTimeoutMs())) options.onSuspect();
   }
 
   private ping(): void {
     const { session } = this.stream;
-    // Silence while there was nothing to answer does not count.
-    this.silentMs = Math.min(this.silentMs, LIMITS.clientKeepaliveTimeMs);
-    this.pingedMs = 0;
+    this.awaitsPing = true;
+    this.pingMs = 0;
     if (session === undefined || session.destroyed) return;
     session.ping((error) => {
       if (error !== null) return;
-      this.pingedMs = undefined;
-      this.silentMs = 0;
+      this.awaitsPing = false;
+      this.pingMs = 0;
     });
   }
 }

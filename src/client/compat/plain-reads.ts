@@ -1,5 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { onAbort, STOPPED } from './signals.js';
+import { tooManyReads } from '../connection/session/call-backlog.js';
+import { onAbort, STOPPED } from '../connection/signals.js';
 
 type Signals = readonly (AbortSignal | undefined)[];
 
@@ -35,10 +36,6 @@ export class PlainReads {
       else if (--slots.taken === 0) this.streams.delete(stream);
     }
   }
-}
-
-export function tooManyReads(): FlotillaError {
-  return new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');
 }
 
 async function nextSlot({ waiting }: Slots, signals: Signals): Promise<void> {

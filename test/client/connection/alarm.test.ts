@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Alarm } from '../../../src/client/produce/alarm.js';
+import { Alarm } from '../../../src/client/connection/alarm.js';
 import { mockedTime } from '../../support/fakes/mocked-time.js';
 
 function start(context: TestContext) {
