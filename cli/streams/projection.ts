@@ -4,7 +4,7 @@ import type { Projection, ProjectionInfo } from '../../src/client/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../src/event/index.js';
 import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf, warn } from '../io/output.js';
+import { note, printResult, tableOf } from '../io/output.js';
 
 /** `flotilla projection …`: inspects and repairs projections. Applications create and run them. */
 export function projectionCommand(): Command {
@@ -167,7 +167,7 @@ async function reset(settings: Settings, name: string, run: (projection: Project
     const { instance, state } = await client.projection(name).info();
     await run(client.projection(name, filter));
     if (instance === undefined && state !== 'failing')
-      warn(`no instance of projection ${name} is active; the change takes effect when one starts`);
+      note(`no instance of projection ${name} is active; the change takes effect when one starts`);
   });
 }
 
