@@ -8,30 +8,40 @@ export type Backslashes = 'escapes' | 'literal' | 'unknown';
 
 export const POSTGRES_NULL = '\\N';
 
-const ESCAPE = /\\([\\bfnrtv])/g;
+const ESCAPE = /\\(.?)/gs;
 const CONTROLS: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 
-export function unescaped(text: string): string {
-  return text.replace(ESCAPE, (_, letter: string) => CONTROLS[letter] ?? letter);
+function meaningOf(letter: string, delimiter: string): string | undefined {
+  return letter === '\\' || letter === delimiter ? letter : CONTROLS[letter];
+}
+
+export function unescaped(text: string, delimiter = '\t'): string {
+  return text.includes('\\') ? text.replace(ESCAPE, (all, letter) => meaningOf(letter, delimiter) ?? all) : text;
+}
+
+/** Splits a line and keeps its escapes. A delimiter in a value follows a backslash, except that a tab becomes `\t`. */
+export function postgresCells(text: string, delimiter: string): string[] {
+  if (delimiter === '\t' || !text.includes(`\\${delimiter}`)) return text.split(delimiter);
+  const cells: string[] = [];
+  let start = 0;
+  for (let at = 0; at < text.length; at += text[at] === '\\' ? 2 : 1) {
+    if (text[at] !== delimiter) continue;
+    cells.push(text.slice(start, at));
+    start = at + 1;
+  }
+  return [...cells, text.slice(start)];
 }
 
 /** Decides what the backslashes in some cells or JSON lines mean, if only one reading is possible. */
-export function backslashesIn(texts: readonly string[]): Backslashes {
-  const readings = texts.filter((text) => text.includes('\\')).map(readingOf);
+export function backslashesIn(texts: readonly string[], delimiter = '\t'): Backslashes {
+  const readings = texts.filter((text) => text.includes('\\')).map((text) => readingOf(text, delimiter));
   if (readings.includes('literal')) return 'literal';
   return readings.includes('escapes') ? 'escapes' : 'unknown';
 }
 
-function readingOf(text: string): Backslashes {
+function readingOf(text: string, delimiter: string): Backslashes {
   if (text === POSTGRES_NULL) return 'escapes';
-  if (text.replace(ESCAPE, '').includes('\\')) return 'literal';
-  if (!/^\s*[[{]/.test(text) || isJson(text) === isJson(unescaped(text))) return 'unknown';
+  for (const [, letter = ''] of text.matchAll(ESCAPE)) if (!meaningOf(letter, delimiter)) return 'literal';
+  if (!/^\s*[[{]/.test(text) || isJson(text) === isJson(unescaped(text, delimiter))) return 'unknown';
   return isJson(text) ? 'literal' : 'escapes';
-}
-
-export function backslashAdvice(otherFormat: string): string {
-  return (
-    "has a backslash that may be an escape; add --format postgres if this is the text output of PostgreSQL's " +
-    `\\copy, or else --format ${otherFormat}`
-  );
 }

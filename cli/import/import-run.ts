@@ -4,8 +4,8 @@ import type { Omissions } from './omissions.js';
 
 /** What the named and the unnamed import have in common. */
 export interface ImportJob {
-  /** Reads the input from its start. */
-  entries(): AsyncIterable<readonly Entry[]>;
+  /** Reads the input from its start. Earlier runs have imported it up to `storedLine`. */
+  entries(storedLine?: number): AsyncIterable<readonly Entry[]>;
   readonly omissions: Omissions;
   readonly keepParents: boolean;
   readonly dryRun: boolean;

@@ -123,7 +123,7 @@ class CommandJob implements ImportJob {
     );
   }
 
-  entries(): AsyncIterable<Entry[]> {
+  entries(storedLine?: number): AsyncIterable<Entry[]> {
     const { flags, file, omissions } = this;
     const isFinished = async (line: number, hidesTruncation: boolean): Promise<boolean> => {
       if (flags.verify) return true;
@@ -132,7 +132,7 @@ class CommandJob implements ImportJob {
       return true;
     };
     omissions.clearCounts();
-    const input = { chunks: file.chunks(this.signal), isFinished };
+    const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
     return entriesIn(input, flags.input, omissions, (entry) => selected(entry, flags, omissions));
   }
 

@@ -1,9 +1,10 @@
 import type { ExportedEvent } from '../../src/wire/index.js';
+import type { Ambiguities } from './ambiguities.js';
 import type { MapRule } from './map-rules.js';
 import type { TimeOptions } from './times.js';
 import type { DecimalMark } from './values.js';
 
-export const FORMATS = ['jsonl', 'csv', 'tsv', 'postgres'] as const;
+export const FORMATS = ['jsonl', 'csv', 'tsv', 'postgres', 'unquoted'] as const;
 
 /** The flags that specify how to read the input. */
 export interface InputOptions extends TimeOptions {
@@ -11,11 +12,17 @@ export interface InputOptions extends TimeOptions {
   /** Whether the import has neither a name nor a mapping. It then drops the `timestamp` of a JSON line. */
   readonly isPlain: boolean;
   readonly format?: (typeof FORMATS)[number] | undefined;
+  readonly delimiter?: string | undefined;
   readonly columns?: readonly string[] | undefined;
   readonly encoding?: string | undefined;
   readonly nullText?: string | undefined;
+  readonly quotedNull?: 'text' | 'null' | undefined;
   readonly decimal?: DecimalMark | undefined;
   readonly fromLine?: number | undefined;
+}
+
+export interface ReadOptions extends InputOptions {
+  readonly ambiguities: Ambiguities;
 }
 
 /** The event of one row. */

@@ -1,14 +1,15 @@
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
-import { givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
+import { excerpt, givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
 import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } from '../../src/wire/index.js';
 import { checkJsonLine } from '../events/lines.js';
-import { type Backslashes, backslashAdvice, backslashesIn, unescaped } from './backslashes.js';
+import type { Ambiguity } from './ambiguities.js';
+import { type Backslashes, backslashesIn, unescaped } from './backslashes.js';
 import { cellsOf } from './csv-cells.js';
-import type { Entry, InputOptions, RowReader } from './input.js';
+import type { Entry, ReadOptions, RowReader } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
 import type { Omissions } from './omissions.js';
 import { RowMapping } from './row-mapping.js';
-import { timeOf } from './times.js';
+import { timeReader } from './times.js';
 import { BadValue, isJson } from './values.js';
 
 const DUMP_HEADER = /^\{"stream":"[\w.-]+","incarnation":"[0-9a-f]{32}"\}\s*$/;
@@ -23,19 +24,26 @@ export const QUOTED_OBJECT = /^"\{\s*"".*\}"\s*$/s;
 /** Reads JSON lines, including a JSON column that PostgreSQL's \copy has quoted or escaped. */
 export class JsonReader implements RowReader {
   readonly hidesTruncation = false;
-  private readonly options: InputOptions;
+  private readonly options: ReadOptions;
   private readonly omissions: Omissions;
   private readonly isMapped: boolean;
   /** By the keys of a line. */
   private readonly mappings = new Map<string, RowMapping>();
+  private readonly isArray: boolean;
+  private readonly readTime: (text: string) => number;
+  private readonly escapes: Ambiguity;
   private backslashes: Backslashes;
 
-  constructor(sample: readonly string[], options: InputOptions, omissions: Omissions) {
+  constructor(sample: readonly string[], options: ReadOptions, omissions: Omissions) {
     this.options = options;
     this.omissions = omissions;
-    const { rules, timeZone, dateOrder, nullText } = options;
+    const { rules, timeZone, dateOrder, nullText, timeUnit, ambiguities } = options;
     this.isMapped = rules.length > 0 || (timeZone ?? dateOrder ?? nullText) !== undefined;
-    this.backslashes = backslashesOf(sample, options);
+    const [first = ''] = sample;
+    this.isArray = this.isMapped && first.startsWith('[{') && isJson(elementOf(first));
+    this.readTime = timeReader('timestamp', { timeUnit }, ambiguities);
+    this.escapes = ambiguities.about('escapes');
+    this.backslashes = this.isArray ? 'literal' : backslashesOf(sample, options);
     if (this.isMapped) this.checkKeys(sample);
   }
 
@@ -44,27 +52,41 @@ export class JsonReader implements RowReader {
     const field = `line ${line}`;
     if (this.backslashes === 'unknown' && written.includes('\\')) {
       this.backslashes = backslashesIn([written]);
-      if (this.backslashes === 'unknown' && isJson(written))
-        throw invalidArgument(`${field}: ${backslashAdvice('jsonl')}`);
+      if (this.backslashes === 'literal') this.escapes.refute();
+      if (this.backslashes === 'escapes') this.escapes.support('strong', `${field} has PostgreSQL's escapes`);
     }
     const text = this.jsonOf(written);
     if (text.trim() === '' || DUMP_HEADER.test(text)) return undefined;
     checkJsonLine(text, field);
     if (this.isMapped) return this.mapped(text, line);
+    this.compareEscapes(text, line);
     const { id, timestamp, hasTimeKey, event } = exportedOf(text, field);
     const isDated = givenOccurrenceOf(event) !== undefined;
     if (hasTimeKey && !timestamp && !isDated) this.omissions.count('emptyTimes');
     if (this.options.isPlain || !timestamp || isDated) return { line, id, timestamp, event };
     try {
-      return { line, id, timestamp, event: Object.assign(event, { occurredAt: timeOf(String(timestamp), {}) }) };
+      return { line, id, timestamp, event: Object.assign(event, { occurredAt: this.readTime(String(timestamp)) }) };
     } catch (cause) {
       throw cause instanceof BadValue ? invalidArgument(`${field}.timestamp: ${cause.message}`, { cause }) : cause;
     }
   }
 
+  private compareEscapes(json: string, line: number): void {
+    if (this.backslashes !== 'unknown' || !json.includes('\\') || !isJson(json)) return;
+    this.escapes.differ(() => {
+      const written = json.match(/"[^"\\]*(?:\\.[^"\\]*)*"/g)?.find((text) => text.includes('\\')) ?? json;
+      const [literal, escaped] = [written, unescaped(written)].map((text) =>
+        excerpt(isJson(text) ? JSON.parse(text) : text),
+      );
+      return `line ${line}: has ${literal} with --format jsonl, or ${escaped} with --format postgres`;
+    });
+    this.escapes.support(this.options.isPlain ? 'weak' : 'strong');
+  }
+
   private jsonOf(written: string): string {
     // Concatenated files can each have a byte order mark.
     const text = written.startsWith('\ufeff') ? written.slice(1) : written;
+    if (this.isArray) return elementOf(text);
     if (this.backslashes === 'escapes') return unescaped(text);
     const cells = QUOTED_OBJECT.test(text) && cellsOf(text.trim(), { delimiter: ',', isPadded: false });
     return Array.isArray(cells) && cells.length === 1 ? String(cells[0]) : text;
@@ -88,6 +110,7 @@ export class JsonReader implements RowReader {
       written ??= memberTexts(text);
       return written.get(key) ?? null;
     });
+    for (const column of mapping.used) this.compareEscapes(cells[column] ?? '', line);
     return mapping.entryOf(cells, line);
   }
 
@@ -105,11 +128,15 @@ export class JsonReader implements RowReader {
   }
 }
 
-function backslashesOf(sample: readonly string[], { format, isPlain }: InputOptions): Backslashes {
+/** SQLite's JSON mode and PostgreSQL's json_agg write an array with one element on each line. */
+function elementOf(line: string): string {
+  return line.trim().replace(/^\[|[,\]]$/g, '');
+}
+
+function backslashesOf(sample: readonly string[], { format }: ReadOptions): Backslashes {
   if (format === 'postgres') return 'escapes';
   if (format !== undefined || sample.some((text) => EXPORTED.test(text) || QUOTED_OBJECT.test(text))) return 'literal';
-  const found = backslashesIn(sample);
-  return found === 'unknown' && isPlain ? 'literal' : found;
+  return backslashesIn(sample);
 }
 
 /** Parses a line of an export. If it comes from another system, the error names the flags that read it. */

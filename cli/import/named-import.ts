@@ -45,7 +45,7 @@ export class NamedImport implements ImportRun {
     const position = new FilePosition(this.flags);
     const parents = new Parents(this.job.keepParents, this.job.omissions);
     const recallIds = this.idRecall(parents);
-    for await (const entries of this.job.entries()) {
+    for await (const entries of this.job.entries(cursor?.line)) {
       const known = entries.slice(0, Math.max(0, (cursor?.events ?? 0) - position.events));
       if (cursor !== undefined && known.length > 0) {
         if (!this.job.keepParents) await recallIds(known, position.events);

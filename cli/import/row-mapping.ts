@@ -11,7 +11,7 @@ import {
 import { isJsonType } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
 import { objectWriter } from './data-object.js';
-import type { Entry, InputOptions } from './input.js';
+import type { Entry, ReadOptions } from './input.js';
 import {
   FIELDS,
   type Field,
@@ -32,7 +32,7 @@ import {
   type RowShape,
   textGetter,
 } from './templates.js';
-import { timeOf } from './times.js';
+import { timeReader } from './times.js';
 import { BadValue, bytesOfBase64, checkedJson, entriesOf, isJson, listOf } from './values.js';
 
 type Draft = { -readonly [Key in keyof NewEvent as Exclude<Key, 'tags' | 'metadata'>]: NewEvent[Key] } & {
@@ -62,7 +62,7 @@ export class RowMapping {
   /** The positions of the columns that reach the event. */
   readonly used: ReadonlySet<number>;
   private readonly shape: RowShape;
-  private readonly options: InputOptions;
+  private readonly options: ReadOptions;
   private readonly omissions: Omissions;
   private readonly steps: readonly Step[];
   private readonly writeData: (members: readonly Cell[]) => string;
@@ -71,7 +71,7 @@ export class RowMapping {
   /** Reported only once a row has an id that is not an event id. */
   private unmappedId: string | undefined;
 
-  constructor(shape: RowShape, options: InputOptions, omissions: Omissions) {
+  constructor(shape: RowShape, options: ReadOptions, omissions: Omissions) {
     this.shape = shape;
     this.options = { ...options, rules: resolvedRules(options.rules, shape.columns) };
     this.omissions = omissions;
@@ -165,7 +165,7 @@ export class RowMapping {
   private stepOf(rule: MapRule): Step {
     const { shape, options } = this;
     if (rule.field === 'data' && rule.key !== undefined)
-      return { rule, get: memberGetter(rule, shape, options.decimal), set: undefined };
+      return { rule, get: memberGetter(rule, shape, options), set: undefined };
     const set = rule.field === 'data' ? this.dataSetter(rule) : setterOf(rule.field, rule.key, options);
     const get = rule.field === 'namespace' ? namespaceGetter(rule, shape, this.omissions) : textGetter(rule, shape);
     const isTimestamp = !options.rules.includes(rule) && placeholdersOf([rule])[0]?.name === 'timestamp';
@@ -208,7 +208,7 @@ function contentTypeOf(text: string): string | undefined {
   throw new BadValue(text, 'is not valid JSON; correct it, or store the column with --map contentType=text/plain');
 }
 
-function setterOf(field: Exclude<Field, 'data'>, key: string | undefined, options: InputOptions): Setter {
+function setterOf(field: Exclude<Field, 'data'>, key: string | undefined, options: ReadOptions): Setter {
   switch (field) {
     case 'namespace':
       return (event, text) => {
@@ -220,8 +220,10 @@ function setterOf(field: Exclude<Field, 'data'>, key: string | undefined, option
     case 'contentType':
       return (event, text) => (event[field] = text);
     case 'occurredAt':
-    case 'deliverAt':
-      return (event, text) => (event[field] = timeOf(text.trim(), options));
+    case 'deliverAt': {
+      const readTime = timeReader(field, options, options.ambiguities);
+      return (event, text) => (event[field] = readTime(text.trim()));
+    }
     case 'delayMs':
       return (event, text) => (event.delayMs = Number(text));
     case 'parentId':

@@ -1,7 +1,7 @@
 /** Finds a table's header and delimiter by looking for the columns that the mapping names. */
 import { type FlotillaError, invalidArgument } from '../../src/base/index.js';
-import { type Backslashes, backslashesIn } from './backslashes.js';
-import { cellsOf, type Dialect } from './csv-cells.js';
+import { type Backslashes, backslashesIn, postgresCells } from './backslashes.js';
+import { type Cell, CsvRows, cellsOf, type Dialect } from './csv-cells.js';
 import type { InputOptions } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
 import { withoutReturn } from './text-lines.js';
@@ -17,6 +17,15 @@ export interface Header extends Dialect {
   readonly width: number;
   /** 0 if --columns names the columns. */
   readonly line: number;
+  /** A quoted name can contain line breaks. */
+  readonly lastLine: number;
+  /** As written. With --columns, this is the first row. */
+  readonly text: string;
+  readonly hasReturn: boolean;
+  /** Whether more lines could close a quote in it. */
+  readonly isOpen: boolean;
+  /** Those that also split the first row into the number of --columns. */
+  readonly otherDelimiters: readonly string[];
   readonly missing: readonly string[];
 }
 
@@ -27,8 +36,21 @@ export function headerOf(lines: readonly string[], options: InputOptions): Heade
   const candidates = candidatesIn(lines.slice(0, HEADER_LINES), options);
   const { columns } = options;
   if (columns !== undefined) {
-    const { delimiter = '\t' } = candidates.find((each) => each.width === columns.length) ?? {};
-    return { delimiter, isPadded: false, columns, width: columns.length, line: 0, missing: missingIn(columns) };
+    const width = columns.length;
+    const fits = (each: Candidate): boolean =>
+      each.width === width ||
+      (options.format !== 'csv' &&
+        each.line === each.lastLine &&
+        postgresCells(each.text, each.delimiter).length === width);
+    const fitting = candidates.filter(fits).filter((each, _, [first]) => each.line === first?.line);
+    const first = fitting.find((each) => each.width === width) ?? fitting[0];
+    const { delimiter = options.delimiter ?? '\t', text = '', hasReturn = false } = first ?? {};
+    // PostgreSQL escapes the tabs in a value, so any others are delimiters.
+    const isCertain = width === 1 || (options.format === 'postgres' && delimiter === '\t');
+    const otherDelimiters = isCertain ? [] : fitting.flatMap((each) => (each === first ? [] : each.delimiter));
+    const isOpen = candidates.some((each) => each.isOpen && each.line === candidates[0]?.line);
+    const layout = { delimiter, otherDelimiters, isPadded: false, text, hasReturn, isOpen };
+    return { columns, width, line: 0, lastLine: 0, missing: missingIn(columns), ...layout };
   }
   let best: Header | undefined;
   for (const candidate of candidates) {
@@ -39,34 +61,64 @@ export function headerOf(lines: readonly string[], options: InputOptions): Heade
     const gain = best === undefined ? 1 : best.missing.length - missing.length;
     const mayWiden = best !== undefined && (best.line === candidate.line || best.columns.length === 1);
     if (gain > 0 || (gain === 0 && mayWiden && candidate.columns.length > (best?.columns.length ?? 0)))
-      best = { missing, ...candidate };
+      best = { missing, otherDelimiters: [], ...candidate };
   }
   return best && { ...best, width: widthOf(best, lines) };
 }
 
 /** Some programs end every row with a delimiter, but not the header. */
 function widthOf(header: Header, lines: readonly string[]): number {
-  const rows = lines.slice(header.line, header.line + HEADER_LINES).map((text) => cellsOf(withoutReturn(text), header));
+  const rows = lines
+    .slice(header.lastLine, header.lastLine + HEADER_LINES)
+    .map((text) => cellsOf(withoutReturn(text), header));
   const widths = rows.flatMap((cells) => (Array.isArray(cells) && cells.length >= header.width ? cells.length : []));
   return widths.length > 1 ? Math.min(...widths) : header.width;
 }
 
-type Candidate = Omit<Header, 'missing'>;
+type Candidate = Omit<Header, 'missing' | 'otherDelimiters'>;
 
-function candidatesIn(lines: readonly string[], { format }: InputOptions): Candidate[] {
+function candidatesIn(lines: readonly string[], { format, delimiter }: InputOptions): Candidate[] {
   const declared = SEPARATOR_LINE.exec(lines[0] ?? '')?.[1];
-  const delimiters = declared ?? (format === 'tsv' || format === 'postgres' ? '\t' : ',\t;|');
-  return lines.flatMap((text, at) =>
-    [...(at === 0 && declared ? '' : delimiters)].flatMap((delimiter) => {
-      const gaps = text.split(delimiter).slice(1);
-      const isPadded = delimiter !== '\t' && gaps.length > 0 && gaps.every((gap) => gap.startsWith(' '));
-      const parsed = cellsOf(withoutReturn(text), { delimiter, isPadded });
-      const cells = Array.isArray(parsed) ? parsed : text.split(delimiter);
-      const names = cells.map((cell) => cell?.trim() ?? '');
-      const columns = names.slice(0, names.findLastIndex(Boolean) + 1).map((name, column) => name || `#${column + 1}`);
-      return columns.length === 0 ? [] : { delimiter, isPadded, columns, line: at + 1, width: cells.length };
-    }),
-  );
+  const usual = format === 'postgres' || format === 'unquoted' ? '\t|,;' : ',\t;|';
+  const delimiters = delimiter ?? declared ?? (format === 'tsv' ? '\t' : usual);
+  return lines
+    .flatMap((_, at) =>
+      [...(at === 0 && declared ? '' : delimiters)].map((each) => candidateAt(lines, at, each, format)),
+    )
+    .filter(({ columns }) => columns.length > 0);
+}
+
+function candidateAt(
+  lines: readonly string[],
+  at: number,
+  delimiter: string,
+  format: InputOptions['format'],
+): Candidate {
+  const first = lines[at] ?? '';
+  const parts = format === 'postgres' ? postgresCells(first, delimiter) : first.split(delimiter);
+  const isPadded = delimiter !== '\t' && parts.length > 1 && parts.slice(1).every((part) => part.startsWith(' '));
+  const rows = new CsvRows({ delimiter, isPadded });
+  const line = at + 1;
+  let found: { text: string; cells: readonly Cell[]; lastLine: number } = { text: first, cells: parts, lastLine: line };
+  for (let next = at; next < lines.length && format !== 'postgres' && format !== 'unquoted'; next++) {
+    const row = rows.add(lines[next] ?? '', next + 1);
+    if (row === undefined) continue;
+    if (Array.isArray(row.cells)) found = { text: row.text, cells: row.cells, lastLine: next + 1 };
+    break;
+  }
+  const { text, cells, lastLine } = found;
+  const written = { text: withoutReturn(text), hasReturn: text.endsWith('\r'), isOpen: rows.isOpen };
+  return { delimiter, isPadded, columns: namesOf(cells), width: cells.length, line, lastLine, ...written };
+}
+
+export function namesOf(cells: readonly Cell[]): string[] {
+  const names = cells.map((cell) => cell?.trim() ?? '');
+  return names.slice(0, names.findLastIndex(Boolean) + 1).map((name, column) => name || `#${column + 1}`);
+}
+
+export function placeOf({ columns }: Header, line: number, column: number): string {
+  const name = columns[column]?.replace(/\s+/g, ' ');
+  return `line ${line}, column ${column + 1}${name === undefined ? '' : ` (${name})`}`;
 }
 
 export function headerError({ line, missing, columns }: Header): FlotillaError {
@@ -79,6 +131,6 @@ export function headerError({ line, missing, columns }: Header): FlotillaError {
 export function backslashesOfTable(lines: readonly string[], header: Header, { format }: InputOptions): Backslashes {
   if (format === 'postgres') return 'escapes';
   if (format !== undefined || header.delimiter !== '\t') return 'literal';
-  const cells = lines.slice(header.line).flatMap((line) => withoutReturn(line).split('\t'));
+  const cells = lines.slice(header.lastLine).flatMap((line) => withoutReturn(line).split('\t'));
   return cells.some((cell) => cell.startsWith('"{""')) ? 'literal' : backslashesIn(cells);
 }

@@ -1,124 +1,133 @@
-import { type FlotillaError, invalidArgument, LIMITS } from '../../src/base/index.js';
-import { type Backslashes, backslashAdvice, backslashesIn, POSTGRES_NULL, unescaped } from './backslashes.js';
-import { type Cell, cellsOf } from './csv-cells.js';
-import type { Entry, InputOptions, RowReader } from './input.js';
+import { invalidArgument } from '../../src/base/index.js';
+import { excerpt } from '../../src/event/index.js';
+import { type Backslashes, POSTGRES_NULL } from './backslashes.js';
+import { type Cell, CsvRows, cellsOf, type Row } from './csv-cells.js';
+import type { Entry, ReadOptions, RowReader } from './input.js';
 import type { Omissions } from './omissions.js';
 import { RowMapping } from './row-mapping.js';
-import { type Header, SEPARATOR_LINE } from './table-layout.js';
+import { type Header, namesOf, placeOf, SEPARATOR_LINE } from './table-layout.js';
+import { TableReadings } from './table-readings.js';
 import { withoutReturn } from './text-lines.js';
 
 /** The row count or end marker that psql prints after the rows. */
 const FOOTER = /^(?:\(\d+ rows?\)|COPY \d+|\\\.)$/;
 
-/** A row whose quoted cell continues on the next line. */
-interface OpenRow {
-  text: string;
-  readonly line: number;
-  readonly column: number;
-}
+const QUOTE_PROBLEMS = {
+  open: 'the quote that starts this cell is never closed',
+  misplaced: 'has text after its closing quote; double each inner quote',
+};
 
 /** Reads CSV, TSV and PostgreSQL's text format. */
 export class TableReader implements RowReader {
   readonly hidesTruncation = true;
   private readonly header: Header;
-  private readonly options: InputOptions;
+  private readonly options: ReadOptions;
   private readonly omissions: Omissions;
   private readonly mapping: RowMapping;
-  private backslashes: Backslashes;
-  private open: OpenRow | undefined;
+  private readonly readings: TableReadings;
+  private readonly rows: CsvRows;
+  private quotesAll: boolean | undefined;
 
-  constructor(header: Header, backslashes: Backslashes, options: InputOptions, omissions: Omissions) {
+  constructor(header: Header, backslashes: Backslashes, options: ReadOptions, omissions: Omissions) {
     this.header = header;
-    this.backslashes = backslashes;
     this.options = options;
     this.omissions = omissions;
     this.mapping = new RowMapping(header, options, omissions);
+    this.readings = new TableReadings(header, backslashes, this.mapping.used, options);
+    this.rows = new CsvRows(header);
   }
 
   read(text: string, line: number): Entry | undefined {
+    const { header, readings, rows, options } = this;
     if (line === 1 && SEPARATOR_LINE.test(text)) return undefined;
-    if (line <= this.header.line) {
-      if (line < this.header.line && /[^\s,;|"]/.test(text)) this.omissions.count('otherLines');
+    if (line <= header.lastLine) {
+      if (line < header.line && /[^\s,;|"]/.test(text)) this.omissions.count('otherLines');
       return undefined;
     }
-    const firstLine = this.open?.line ?? line;
-    if (this.backslashes === 'unknown' && this.open === undefined && text.includes('\\'))
-      this.backslashes = backslashesIn(withoutReturn(text).split('\t'));
-    const cells = this.backslashes === 'escapes' ? this.postgresCells(text) : this.csvCells(text, line);
-    if (cells === undefined || line < (this.options.fromLine ?? 0) || cells.every(isBlank)) return undefined;
-    if (this.isDecoration(cells)) return void this.omissions.count('otherLines');
-    if (cells.length !== this.header.columns.length) this.checkWidth(cells, firstLine);
-    if (this.options.format === undefined && this.backslashes !== 'escapes') this.checkMeaning(cells, text, firstLine);
-    return this.mapping.entryOf(cells, line, firstLine);
+    if (!rows.isOpen) readings.recognize(text, line);
+    const row = readings.syntax === 'csv' ? rows.add(text, line) : { text, line, cells: readings.split(text) ?? [] };
+    if (row === undefined) return undefined;
+    const written = this.checkedCells(row);
+    if (line < (options.fromLine ?? 0)) return undefined;
+    if (this.isDecoration(row, written)) return void this.omissions.count('otherLines');
+    const cells = this.withNulls(row, written);
+    if (cells.every(isBlank)) return undefined;
+    if (cells.length !== header.columns.length) this.checkWidth(row, cells);
+    readings.compare(row, cells);
+    if (options.format === undefined && readings.syntax === 'csv' && options.nullText !== POSTGRES_NULL)
+      for (const column of this.mapping.used)
+        if (cells[column] === POSTGRES_NULL)
+          this.refuse(row, column, "may be NULL; add --null '\\N' if it is, or else --format csv");
+    return this.mapping.entryOf(cells, line, row.line);
   }
 
   end(): void {
-    if (this.open === undefined) return;
-    throw this.errorAt(this.open.line, this.open.column, 'the quote that starts this cell is never closed');
+    const row = this.rows.end();
+    if (row !== undefined) this.checkedCells(row);
   }
 
-  /** Rejects a row that would mean something else in PostgreSQL's text format. */
-  private checkMeaning(cells: readonly Cell[], text: string, line: number): void {
-    const isUnknown = this.backslashes === 'unknown';
-    // With a header, quotes are taken for those of a spreadsheet.
-    const quoted = isUnknown && this.header.line === 0 ? text.split('\t').findIndex((cell) => cell[0] === '"') : -1;
-    if (quoted >= 0) throw this.errorAt(line, quoted, 'add --format postgres to keep its quotes, or else --format tsv');
-    for (const column of this.mapping.used) {
-      if (isUnknown && cells[column]?.includes('\\')) throw this.errorAt(line, column, backslashAdvice('tsv'));
-      if (cells[column] === POSTGRES_NULL)
-        throw this.errorAt(line, column, "may be NULL; add --null '\\N' if it is, or else --format csv");
-    }
+  private checkedCells(row: Row): Cell[] {
+    const { cells } = row;
+    return Array.isArray(cells) ? cells : this.refuse(row, cells.column, QUOTE_PROBLEMS[cells.quote]);
   }
 
-  private postgresCells(text: string): Cell[] {
-    const { nullText = POSTGRES_NULL } = this.options;
-    const cells = withoutReturn(text).split('\t');
-    return cells.map((cell) => (cell === nullText ? null : unescaped(cell)));
-  }
-
-  private csvCells(text: string, line: number): Cell[] | undefined {
-    const { open } = this;
-    if (open !== undefined) {
-      open.text += `\n${text}`;
-      if (open.text.length > 2 * LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes) this.end();
-      // Only a single quote can close the cell. Parsing after every line would take quadratic time.
-      if (!text.replaceAll('""', '').includes('"')) return undefined;
+  /** PostgreSQL quotes the marker of --null if it is text. A program that quotes every cell also quotes NULL. */
+  private withNulls(row: Row, written: Cell[]): Cell[] {
+    const { header, readings } = this;
+    const { nullText, quotedNull, ambiguities } = this.options;
+    if (nullText === undefined || readings.syntax === 'postgres') return written;
+    const texts = readings.syntax === 'csv' ? written : withoutReturn(row.text).split(header.delimiter);
+    const empty = readings.nullable.find((at) => written[at] === null && !texts[at]);
+    if (empty !== undefined && nullText !== '' && !written.every(isBlank)) {
+      const advice = 'an empty cell is NULL even with --null; to keep empty text, export CSV that quotes it as ""';
+      this.omissions.warnOnce('empty cells', `${placeOf(header, row.line, empty)}: ${advice}`);
     }
-    const [row, firstLine] = [open?.text ?? text, open?.line ?? line];
-    const cells = cellsOf(withoutReturn(row), this.header);
-    if (Array.isArray(cells)) {
-      this.open = undefined;
-      const { nullText } = this.options;
-      return nullText === undefined ? cells : cells.map((cell) => (cell === nullText ? null : cell));
+    if (!written.includes(nullText)) return written;
+    const { delimiter, isPadded } = header;
+    const marked = cellsOf(withoutReturn(row.text), { delimiter, isPadded, nullText });
+    const asText = Array.isArray(marked) ? marked : written;
+    this.quotesAll ??= header.text.startsWith('"') || (/^"[\w./-]+"/.test(row.text) && written[0] !== nullText);
+    const isNull = quotedNull === undefined ? this.quotesAll || nullText === '' : quotedNull === 'null';
+    if (quotedNull === undefined) {
+      const ambiguity = ambiguities.about('quoted null');
+      const values = [`${excerpt(nullText)} with --quoted-null text`, 'NULL with --quoted-null null'];
+      if (isNull) values.reverse();
+      for (const at of this.mapping.used)
+        if (asText[at] === nullText)
+          ambiguity.differ(() => `${placeOf(header, row.line, at)}: is ${values.join(', or ')}`);
+      if (written.every((cell, at) => cell === asText[at])) ambiguity.support('weak');
+      else if (isNull) ambiguity.support('strong', `line ${row.line} has the marker without quotes`);
+      else ambiguity.refute();
     }
-    if (cells.quote === 'misplaced') {
-      const other = this.backslashes === 'unknown' ? ', or add --format postgres if cells are never quoted' : '';
-      throw this.errorAt(firstLine, cells.column, `has text after its closing quote; double each inner quote${other}`);
-    }
-    this.open = { text: row, line: firstLine, column: cells.column };
-    return undefined;
+    return isNull ? written.map((cell) => (cell === nullText ? null : cell)) : asText;
   }
 
   /** Concatenated files repeat their header. */
-  private isDecoration(cells: readonly Cell[]): boolean {
+  private isDecoration({ text, line }: Row, cells: readonly Cell[]): boolean {
     const { columns } = this.header;
-    if (columns.length === 1) return false;
-    if (cells.length === 1) return FOOTER.test(cells[0] ?? '');
-    return columns.every((name, at) => (cells[at]?.trim() || `#${at + 1}`) === name);
+    const startsFile = text[0] === '\ufeff';
+    if (columns.length === 1 && !startsFile) return false;
+    if (cells.length === 1 && FOOTER.test(cells[0] ?? '')) return true;
+    if (!startsFile && (cells[0]?.trim() || '#1') !== columns[0]) return false;
+    const names = namesOf(cells);
+    if (columns.every((name, at) => names[at] === name)) return true;
+    if (!startsFile || !columns.every((name) => names.includes(name))) return false;
+    throw invalidArgument(`line ${line}: is a header with the columns in another order; import each file separately`);
   }
 
-  private checkWidth(cells: readonly Cell[], line: number): void {
+  private checkWidth(row: Row, cells: readonly Cell[]): void {
     const { length } = this.header.columns;
     const problem = `the row has ${cells.length} cells instead of ${length}`;
-    if (cells.length < length) throw this.errorAt(line, cells.length, `is missing; ${problem}`);
+    if (cells.length < length) this.refuse(row, cells.length, `is missing; ${problem}`);
     // An unquoted delimiter pushes an empty last cell past the header, so that is no harmless padding.
     if (cells.slice(length).every(isBlank) && cells.length === this.header.width) return;
-    throw this.errorAt(line, length, `${problem}; quote cells that contain ${JSON.stringify(this.header.delimiter)}`);
+    this.refuse(row, length, `${problem}; quote cells that contain ${JSON.stringify(this.header.delimiter)}`);
   }
 
-  private errorAt(line: number, column: number, problem: string): FlotillaError {
-    const name = this.header.columns[column];
-    return invalidArgument(`line ${line}, column ${column + 1}${name === undefined ? '' : ` (${name})`}: ${problem}`);
+  private refuse(row: Row, column: number, problem: string): never {
+    const message = `${placeOf(this.header, row.line, column)}: ${problem}`;
+    this.readings.compare(row, [], message);
+    throw invalidArgument(message);
   }
 }
 

@@ -2,17 +2,10 @@
 import { escapeParameter, excerpt } from '../../src/event/index.js';
 import { valueText } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
+import type { ReadOptions } from './input.js';
 import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.js';
 import type { Omissions } from './omissions.js';
-import {
-  booleanOf,
-  checkedJson,
-  type DecimalMark,
-  identifierOf,
-  numberOf,
-  numberReader,
-  textOfJson,
-} from './values.js';
+import { booleanOf, checkedJson, identifierOf, numberOf, numberReader, textOfJson } from './values.js';
 
 export interface RowShape {
   readonly columns: readonly string[];
@@ -117,15 +110,18 @@ export function jsonValueGetter({ parts: [part, ...more] }: MapRule, shape: RowS
 }
 
 /** The JSON text for `data.KEY`. */
-export function memberGetter(rule: MapRule, shape: RowShape, decimal: DecimalMark | undefined): Getter {
-  const type = typeof rule.parts[0] === 'object' ? rule.parts[0].type : undefined;
+export function memberGetter(rule: MapRule, shape: RowShape, { decimal, ambiguities }: ReadOptions): Getter {
+  const { name = '', type } = typeof rule.parts[0] === 'object' ? rule.parts[0] : {};
   const [getText, getJson] = [textGetter(rule, shape), jsonValueGetter(rule, shape)];
   if (type === undefined) return getJson ?? ((cells) => JSON.stringify(getText(cells)));
-  const readNumber = numberReader(decimal, shape.delimiter === ';');
+  const readNumber =
+    decimal === undefined
+      ? numberReader(name, shape.delimiter, ambiguities)
+      : (text: string) => numberOf(text, decimal);
   return (cells) => {
     const text = getText(cells)?.trim();
     if (!text) return null;
     if (type !== 'number') return type === 'json' ? checkedJson(text) : booleanOf(text);
-    return getJson?.(cells) === text ? numberOf(text, 'point', false) : readNumber(text);
+    return getJson?.(cells) === text ? numberOf(text, 'point') : readNumber(text);
   };
 }

@@ -48,7 +48,11 @@ export async function* textLinesOf(chunks: AsyncIterable<Uint8Array>, encoding?:
 /** Excel's "CSV (Macintosh)" ends lines with CR alone. In JSON, that is only white space. */
 function lineBreakOf(start: string): string {
   for (const [mark, what] of NOT_TEXT) if (start.startsWith(mark)) throw invalidArgument(`the input is ${what}`);
-  return /^(?!\s*\{)[^\r\n]*\r+[^\r\n]|^[^\r\n]*\}\r\{/.test(start) ? '\r' : '\n';
+  if (/^\s*\{/.test(start)) return /^[^\r\n]*\}\r\{/.test(start) ? '\r' : '\n';
+  // A value in the first row can contain either character.
+  const outside = start.replace(/(?<=^|[,;|\t\r\n])"[^"]*(?:""[^"]*)*"?/g, '""');
+  const hasMoreReturns = outside.split(/\r(?![\r\n])/).length > outside.split('\n').length;
+  return hasMoreReturns && /^[^\r\n]*\r+[^\r\n]/.test(outside) ? '\r' : '\n';
 }
 
 /** Returns the number of lines. */

@@ -1,12 +1,15 @@
 /** Reads the times that databases and spreadsheets write. Unlike a flag, a file has no default time zone. */
 import { offsetMsOf, type TimeZone } from '../../src/base/index.js';
+import type { Ambiguities } from './ambiguities.js';
 import { BadValue } from './values.js';
 
 export const DATE_ORDERS = ['dmy', 'mdy'] as const;
+export const TIME_UNITS = ['unix', 'ticks'] as const;
 
 export interface TimeOptions {
   readonly timeZone?: TimeZone | undefined;
   readonly dateOrder?: (typeof DATE_ORDERS)[number] | undefined;
+  readonly timeUnit?: (typeof TIME_UNITS)[number] | undefined;
 }
 
 const MONTHS = 'january february march april may june july august september october november december'.split(' ');
@@ -78,10 +81,14 @@ const USUAL = new RegExp(String.raw`^${USUAL_DAY}[T ]\d\d:\d\d:\d\d(?:\.\d{1,6})
 /** As a Unix time, 2024030114 is in 2034. */
 const DATE_WITH_HOUR = /^(?:19|20)\d\d(?:0[1-9]|1[0-2])(?:0[1-9]|[12]\d|3[01])(?:[01]\d|2[0-3])$/;
 
+/** The years 1870 to 2219. */
+const PLAUSIBLE_TICKS = /^(?:59|6\d)\d{16}$/;
+
 type Parts = Readonly<Record<string, string | undefined>>;
 
 /** Returns Unix milliseconds. Finer fractions are cut off. */
 export function timeOf(text: string, options: TimeOptions): number {
+  if (options.timeUnit === 'ticks' && /^\d+$/.test(text)) return ticksTimeOf(text, options);
   const knownMs = USUAL.test(text) ? Date.parse(text) : unixTimeOf(text);
   if (!Number.isNaN(knownMs)) return knownMs;
   const spaced = text.replace(/\s+/g, ' ');
@@ -93,6 +100,32 @@ export function timeOf(text: string, options: TimeOptions): number {
   if (/^\d{5}(?:[.,]\d+)?$/.test(text))
     throw new BadValue(text, "looks like a spreadsheet's day number; format the column as a date");
   throw invalidTime(text);
+}
+
+/** Returns a reader for one field. .NET's ticks of today are also the Unix nanoseconds of about 1990. */
+export function timeReader(field: string, options: TimeOptions, ambiguities: Ambiguities): (text: string) => number {
+  if (options.timeUnit !== undefined) return (text) => timeOf(text, options);
+  const ambiguity = ambiguities.about(`ticks in ${field}`);
+  return (text) => {
+    const timeMs = timeOf(text, options);
+    if (ambiguity.isRefuted || !/^\d{18,19}$/.test(text)) return timeMs;
+    if (PLAUSIBLE_TICKS.test(text)) {
+      ambiguity.differ(() => {
+        const [unix, ticks] = [timeMs, ticksTimeOf(text, options)].map((each) => new Date(each).toISOString());
+        const values = `${unix} with --time-unit unix, or ${ticks} with --time-unit ticks`;
+        return `line ${ambiguities.position.line}, ${field}: ${text} is ${values}`;
+      });
+      ambiguity.support('strong');
+    } else ambiguity.refute();
+    return timeMs;
+  };
+}
+
+/** Ticks count 100 ns from the year 1 and have no zone. The default is UTC. */
+function ticksTimeOf(text: string, options: TimeOptions): number {
+  if (text.length !== 18) throw new BadValue(text, 'is not a time in ticks, which has 18 digits');
+  const localMs = Date.parse('0001-01-01T00:00Z') + Number(text.slice(0, -4));
+  return options.timeZone === undefined ? localMs : inZone(text, {}, localMs, options);
 }
 
 function invalidTime(text: string): BadValue {

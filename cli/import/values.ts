@@ -1,6 +1,7 @@
 /** Converts the text of a cell. Numbers stay text throughout, so they keep all their digits. */
 import { excerpt } from '../../src/event/index.js';
 import { elementTexts, memberTexts } from '../../src/wire/index.js';
+import type { Ambiguities } from './ambiguities.js';
 
 /** A value that cannot be converted. The mapping adds its line and column. */
 export class BadValue extends Error {
@@ -43,30 +44,38 @@ const NUMBERS: Readonly<Record<DecimalMark, RegExp>> = {
   comma: /^([+−-]?)(?=,?\d)(\d*|[1-9]\d{0,2}(?:[.'’\s]\d{3})+)(?:,(\d+))?(e[+-]?\d+)?$/i,
 };
 
-/** Returns a JSON number. A file with semicolons comes from a region in which 1.234 may be a whole number. */
-export function numberOf(text: string, mark: DecimalMark | undefined, hasSemicolons: boolean): string {
-  const withPoint = mark === 'comma' ? undefined : numberWith('point', text);
-  if (withPoint !== undefined && !hasSemicolons && !text.includes(',')) return withPoint;
-  const withComma = mark === 'point' ? undefined : numberWith('comma', text);
-  const number = withPoint ?? withComma;
-  if (number === undefined) throw new BadValue(text, `is not a number${mark ? ` with a decimal ${mark}` : ''}`);
-  if (number !== (withComma ?? number))
-    throw new BadValue(text, 'is ambiguous; add --decimal point or --decimal comma');
+/** Returns a JSON number. */
+export function numberOf(text: string, mark: DecimalMark): string {
+  const number = numberWith(mark, text);
+  if (number === undefined) throw new BadValue(text, `is not a number with a decimal ${mark}`);
   return number;
 }
 
-/** Returns a reader for one column. Unless the mark is given, it refuses to read 1.234 as a fraction beside 99,95. */
-export function numberReader(mark: DecimalMark | undefined, hasSemicolons: boolean): (text: string) => string {
-  let withComma: string | undefined;
-  let maybeWhole: string | undefined;
+/** Returns a reader for a column whose decimal mark is not given. */
+export function numberReader(
+  name: string,
+  delimiter: string | undefined,
+  ambiguities: Ambiguities,
+): (text: string) => string {
+  const ambiguity = ambiguities.about(`decimal comma in ${name}`);
+  const { position } = ambiguities;
+  if (delimiter !== undefined && delimiter !== ',') ambiguity.support('weak');
   return (text) => {
-    const number = numberOf(text, mark, hasSemicolons);
-    if (mark !== undefined) return number;
-    if (text.includes(',') && numberWith('point', text) === undefined) withComma ??= text;
-    if (/^\D?[1-9]\d{0,2}\.\d{3}$/.test(text)) maybeWhole ??= text;
-    if (withComma === undefined || maybeWhole === undefined) return number;
-    const problem = `follows ${excerpt(text === withComma ? maybeWhole : withComma)}, so the point is ambiguous`;
-    throw new BadValue(text, `${problem}; if it separates thousands, add --decimal comma`);
+    const point = numberWith('point', text);
+    const comma = /[.,]/.test(text) ? numberWith('comma', text) : point;
+    if (point === undefined) {
+      if (comma === undefined) throw new BadValue(text, 'is not a number');
+      ambiguity.support('strong', `line ${position.line} has ${excerpt(text)}`);
+      return comma;
+    }
+    if (comma === undefined && ambiguity.evidence !== 'strong') ambiguity.refute();
+    if (comma === undefined || comma === point) return point;
+    const values = `is ${point} with --decimal point, or ${comma} with --decimal comma`;
+    // Neither reading is the default here: semicolons come from regions in which 1.234 may be a whole number.
+    if (delimiter === ';' || text.includes(','))
+      throw new BadValue(text, `${values}; add the flag that fits the input`);
+    ambiguity.differ(() => `line ${position.line}, column "${name}": ${excerpt(text)} ${values}`);
+    return point;
   };
 }
 

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { idAt } from '../support/ids.js';
 import { textsOf } from '../support/in-memory.js';
-import { startCli } from '../support/processes/cli.js';
+import { runCli, startCli } from '../support/processes/cli.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
 import { callCli } from '../support/processes/in-process-cli.js';
 
@@ -102,5 +102,19 @@ test(
       assert.match(stderr, /line 2 has no line break/);
     }
     assert.equal((await callCli(command, { stdin: 'id,cents\n1,9900\n' })).stderr, '');
+  }),
+);
+
+test(
+  'a quote that is never closed is reported within a small heap',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const { stderr } = await runCli(
+      ['import', `--port=${cluster.node(1).port}`, '--map=namespace=/{id}', '--map=data={note}'],
+      {
+        stdin: `id,note\n1,"open\n${'1234,abc\n'.repeat(3_000_000)}`,
+        env: { NODE_OPTIONS: '--max-old-space-size=128' },
+      },
+    );
+    assert.match(stderr, /line 2, column 2 \(note\): the quote .* never closed/);
   }),
 );

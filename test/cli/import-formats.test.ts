@@ -82,8 +82,8 @@ test('input that does not fit the mapping is refused with the flag that reads it
     ['Title\norder_id;notes\n', MAP, /line 2: the header has no column "note"; it has "order_id", "notes"/],
     ['{"order_id":1,"notes":"a"}\n', MAP, /has no column "note".*{note\?}/],
     ['order_id,note,note\n', MAP, /columns 2 and 3 both match/],
-    ['order_id\tnote\n1\tC:\\new\n', MAP, /line 2, column 2 .*--format postgres.*--format tsv/],
-    ['{"order_id":1,"note":"a\\\\nb"}\n', MAP, /line 1: .*--format postgres.*--format jsonl/],
+    ['order_id\tnote\n1\tC:\\new\n', MAP, /line 2, column 2 .*--format tsv.*--format postgres/],
+    ['{"order_id":1,"note":"a\\\\nb"}\n', MAP, /line 1: .*--format jsonl.*--format postgres/],
     [' order_id | note\n----+----\n', MAP, /--csv/],
     ['order_id,note\n1,\\N\n', MAP, /line 2, column 2 .*--null/],
     ['# orders\n{"order_id":1,"note":"a"}\n', MAP, /line 1: not JSON/],
@@ -117,7 +117,7 @@ test("all of PostgreSQL's forms of a JSON value keep its escapes and digits", as
       ['/9007199254740993', json, 'application/json'],
     );
   }
-  await assert.rejects(textsOf('1\t"a"\n', MAP, { columns: ['order_id', 'note'] }), /--format postgres to keep/);
+  await assert.rejects(textsOf('1\t"a"\n', MAP, { columns: ['order_id', 'note'] }), /with --format postgres/);
   assert.deepEqual(await textsOf('1\t"a"\\tb\n2\t\\N\n', MAP, { columns: ['order_id', 'note'] }), ['/1 "a"\tb', '/2 ']);
 });
 
@@ -228,7 +228,7 @@ test('a zone abbreviation must agree with --time-zone, and selects one of two eq
 test('a column with decimal commas does not read 1.234 as a fraction', async () => {
   const map = ['namespace=/a', 'data.n={n:number}'];
   for (const content of ['a\tn\n1\t99,95\n2\t1.234\n', 'a,n\n1,1.234\n2,"99,95"\n']) {
-    await assert.rejects(eventsOf(content, map), /line 3, column 2 .*--decimal/);
+    await assert.rejects(eventsOf(content, map), /"1.234" is 1.234 with --decimal point, or 1234 with/);
     assert.ok((await textsOf(content, map, { decimal: 'comma' })).includes('/a {"n":1234}'));
   }
   assert.deepEqual(await textsOf('a,n\n1,1.234\n2,"1,234.5"\n', map), ['/a {"n":1.234}', '/a {"n":1234.5}']);

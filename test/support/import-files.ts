@@ -15,3 +15,22 @@ export function entriesOf(
   const input = { chunks, isFinished: async () => true };
   return entriesIn(input, { rules: mapRulesOf(map), isPlain: false, ...options }, omissions, (entry) => entry);
 }
+
+/** Returns the events and warnings of a file, and the error at which it stops. */
+export async function outcomeOf(
+  content: Parameters<typeof entriesOf>[0],
+  map: readonly string[],
+  options: Partial<InputOptions> = {},
+) {
+  const events: Entry['event'][] = [];
+  const warnings: string[] = [];
+  let error = '';
+  try {
+    for await (const entries of entriesOf(content, map, options, new Omissions((text) => warnings.push(text))))
+      for (const { event } of entries) events.push(event);
+  } catch (cause) {
+    error = String(cause);
+  }
+  const notes = events.map(({ data }) => JSON.parse(Buffer.from(data).toString()).note);
+  return { events, notes, warnings, error };
+}
