@@ -39,7 +39,9 @@ export class TableReadings {
     this.options = options;
     this.backslashes = backslashes;
     this.used = [...used];
-    this.nullable = placeholdersOf(resolvedRules(rules, columns).filter(({ key, parts }) => key !== undefined && parts.length === 1))
+    this.nullable = placeholdersOf(
+      resolvedRules(rules, columns).filter(({ key, parts }) => key !== undefined && parts.length === 1),
+    )
       .flatMap(({ name, type }) => (type === undefined && findColumn(columns, name)) || [])
       .flatMap(({ column, keys }) => (keys.length === 0 ? column : []));
     const gap = `\\u${delimiter.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -49,9 +51,10 @@ export class TableReadings {
     const isCsv = header.isPadded || (header.line > 0 && header.text.search(this.quotedCells) >= 0);
     // Some programs quote the cells of TSV and others do not.
     const syntaxes = SYNTAXES.filter((each) => format === undefined || (format === 'tsv' && each === 'unquoted'));
+    // Other delimiters are reported first, because no format helps with the wrong one.
     this.rivals = [
-      ...syntaxes.filter((syntax) => !isCsv || syntax === 'csv').map((syntax) => ({ syntax, delimiter })),
       ...header.otherDelimiters.map((other) => ({ syntax: this.syntax, delimiter: other })),
+      ...syntaxes.filter((syntax) => !isCsv || syntax === 'csv').map((syntax) => ({ syntax, delimiter })),
     ].map((each) => ({ ambiguity: ambiguities.about(each.syntax + each.delimiter), ...each }));
   }
 
@@ -114,7 +117,8 @@ export class TableReadings {
         (each) => (each.rival.delimiter === header.delimiter) === (rival.delimiter === header.delimiter),
       );
       if (problem !== undefined) {
-        const text = `${problem}; the row is valid with ${alike.map((each) => this.flagOf(each.rival)).join(' or ')}`;
+        const flags = readings.map((each) => this.flagOf(each.rival));
+        const text = `${problem}; the row is valid with ${flags.join(' or ')}`;
         rival.ambiguity.differ(() => text);
         rival.ambiguity.support('strong', text);
         continue;
