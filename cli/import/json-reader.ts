@@ -8,6 +8,7 @@ import { cellsOf } from './csv-cells.js';
 import type { Entry, ReadOptions, RowReader } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
 import type { Omissions } from './omissions.js';
+import { oversizeProblem } from './oversized-json.js';
 import { RowMapping } from './row-mapping.js';
 import { timeReader } from './times.js';
 import { BadValue, isJson } from './values.js';
@@ -34,11 +35,12 @@ export class JsonReader implements RowReader {
   private readonly escapes: Ambiguity;
   private backslashes: Backslashes;
 
-  constructor(sample: readonly string[], options: ReadOptions, omissions: Omissions) {
+  constructor(lines: readonly string[], options: ReadOptions, omissions: Omissions) {
     this.options = options;
     this.omissions = omissions;
     const { rules, timeZone, dateOrder, nullText, timeUnit, ambiguities } = options;
     this.isMapped = rules.length > 0 || (timeZone ?? dateOrder ?? nullText) !== undefined;
+    const sample = lines.filter((text) => oversizeProblem(text, rules) === undefined);
     const [first = ''] = sample;
     this.isArray = this.isMapped && first.startsWith('[{') && isJson(elementOf(first));
     this.readTime = timeReader('timestamp', { timeUnit }, ambiguities);
@@ -50,6 +52,8 @@ export class JsonReader implements RowReader {
   read(written: string, line: number): Entry | undefined {
     if (line < (this.options.fromLine ?? 0)) return undefined;
     const field = `line ${line}`;
+    const problem = oversizeProblem(written, this.options.rules);
+    if (problem !== undefined) throw new FlotillaError('MESSAGE_TOO_LARGE', `${field}: ${problem}`);
     if (this.backslashes === 'unknown' && written.includes('\\')) {
       this.backslashes = backslashesIn([written]);
       if (this.backslashes === 'literal') this.escapes.refute();

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { mapRulesOf } from '../../cli/import/map-rules.js';
 import { Omissions } from '../../cli/import/omissions.js';
+import { LIMITS } from '../../src/base/index.js';
 import { defineEvents } from '../../src/client/index.js';
 import { entriesOf } from '../support/import-files.js';
 import { needsPosix } from '../support/needs.js';
@@ -88,4 +89,19 @@ test('the work for a JSON line is proportional to its keys', async (t) => {
   const { events } = await read(`{"all":${wide}}\n`, 'namespace=/x', 'metadata={all}');
   assert.deepEqual([data, events[0]?.metadata?.get('k399')], [['{"n":1.10}'], '399']);
   assert.ok(mock.callCount() < 10 * keys, `${mock.callCount()} texts were parsed`);
+});
+
+test('a JSON line that cannot fit into an event is refused without being parsed', async (t) => {
+  const large = `"${'x'.repeat(LIMITS.eventDataBytesMax + 1)}"`;
+  const map = ['namespace=/x', 'data.note={note}'];
+  assert.deepEqual((await read(`{"note":1,"unmapped":${large}}\n`, ...map)).data, ['{"note":1}']);
+  const { mock } = t.mock.method(JSON, 'parse');
+  for (const [content, rules, message] of [
+    [`{"note":1}\n{"note":[${large}]}\n`, map, /^line 2: the value of "note"/],
+    [`{"namespace":"/x","data":${large}}\n`, [], /^line 1: the value of "data"/],
+    [`[{"note":${large}},{}]\n`, map, /^line 1: is a JSON array/],
+  ] as const)
+    await assert.rejects(read(content, ...rules), { code: 'MESSAGE_TOO_LARGE', message });
+  assert.ok(mock.calls.every(({ arguments: [text] }) => text.length < 100));
+  await assert.rejects(read(`{"note":${large.slice(0, -1)}\n`, ...map), /line 1: not JSON/);
 });

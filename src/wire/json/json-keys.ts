@@ -77,6 +77,7 @@ const COLON = /[ \t\r\n]*:/y;
 /** Finds the closing quote of the string at `start`: the first one preceded by an even number of backslashes. */
 function endOfString(json: string, start: number): number {
   for (let end = json.indexOf('"', start + 1); ; end = json.indexOf('"', end + 1)) {
+    if (end === -1) return json.length;
     let escapes = 0;
     while (json[end - 1 - escapes] === '\\') escapes++;
     if (escapes % 2 === 0) return end;
