@@ -32,7 +32,6 @@ export * from './recurring.js';
 export * from './released-wording.js';
 export * from './secret-file.js';
 export * from './secrets.js';
-export * from './time-zone.js';
 export * from './version-error.js';
 export type { WarningCode } from './warning-codes.js';
 export * from './process-warning.js';

@@ -62,3 +62,4 @@ export * from './protobuf/scan-message.js';
 export * from './scan/event-formats.js';
 export * from './scan/scan-task.js';
 export * from './text/index.js';
+export * from './text/time-zone.js';

@@ -54,7 +54,7 @@ export class RowBuffer {
     this.openEvents = 0;
   }
 
-  /** Releases the last row of a source that pauses. The row records from where a later run can read its cursor again. */
+  /** Releases the last row of a source that pauses. A later run can read it again from `previousCursor`. */
   closeIfCursorsAreUnique(): void {
     const row = this.rows[this.closedRows];
     if (this.hasRepeatedCursor || row === undefined) return;

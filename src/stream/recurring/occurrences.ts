@@ -1,8 +1,9 @@
 import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
-import { invalidArgument, messageOf, TimeZone } from '../../base/index.js';
+import { invalidArgument, messageOf } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 import type { Timing } from '../../machine/stream/index.js';
+import { TimeZone } from '../../wire/index.js';
 
 const SECOND_MS = 1000;
 /** No time zone changes its offset twice within this time, or by more than this. */

@@ -48,7 +48,8 @@ test('an import that is interrupted between the rows of one cursor continues wit
 
 test('the second row of a cursor is found if the first was skipped', async () => {
   await using cluster = await startTestCluster();
-  const skipped = { cursor: 2, skip: 'test data' };
+  const skip = 'test data';
+  const skipped = { cursor: 2, skip };
   await cluster.client.import('old', sourceOf([1]));
   await interruptAfter(cluster.client, 'old', [skipped]);
   await cluster.client.import('old', (after = 0) =>
