@@ -268,6 +268,10 @@ export const ERROR_REASONS = {
       'The append is based on a read or a delivery whose events may have been erased. Read again from the start, ' +
       'or acknowledge the delivery.',
   },
+  TURN_RESERVED: {
+    code: 'CONDITION_FAILED',
+    meaning: 'The leader briefly delays the rivals of this command, as it asked. `change()` retries at once.',
+  },
   TOO_MANY_EVENTS: {
     code: 'CONDITION_FAILED',
     meaning: 'More events match an erasure than its `maxEvents` allows. Nothing was erased.',

@@ -51,6 +51,7 @@ import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added
 import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { CheckpointCommitter } from './checkpoint-committer.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
+import { CommandTurns } from './command-turns.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked.js';
@@ -109,6 +110,8 @@ export interface LoadOptions {
   readonly maxBytes?: number | undefined;
 }
 
+type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
+
 /** One node's replica of a stream: the event-specific behavior on top of a Raft group. */
 export class Stream {
   readonly group: StreamGroup;
@@ -133,6 +136,7 @@ export class Stream {
   private readonly startedMs: number;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
+  private readonly turns: CommandTurns;
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
   private readonly validationQueue = new ValidationQueue();
@@ -171,6 +175,7 @@ export class Stream {
     this.projectionMonitor = new ProjectionMonitor(options, index, projections, this.checkpoints);
     const erasedKeys = new ErasedKeys();
     this.conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
+    this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
     this.keys = new KeyLookup({ group, index, slices });
     this.checks = new EventChecks({ group, slices });
     const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred }, append);
@@ -329,9 +334,21 @@ export class Stream {
     return place;
   }
 
-  private async append(
+  private append(
     actor: ActorId,
-    batch: SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>,
+    batch: AppendedBatch,
+    propose: (command: AppendCommand) => Promise<Proposed>,
+  ): Promise<Proposed> {
+    const { conditions, body } = batch;
+    if (conditions === undefined || !this.turns.concern(conditions) || this.group.role !== 'leader')
+      return this.checkAndPropose(actor, batch, propose);
+    const events = this.conditions.lastEventsSync(body) ?? [];
+    return this.turns.run({ conditions, events }, () => this.checkAndPropose(actor, batch, propose));
+  }
+
+  private async checkAndPropose(
+    actor: ActorId,
+    batch: AppendedBatch,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
     const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;

@@ -40,7 +40,9 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
     checked: 'globs any_of subtrees',
     narrows: 'exclude types tags within',
     position: 'after erasure_generation retained_from',
+    shared: 'turn',
   },
+  CommandTurn: { shared: 'command_id duration_ms' },
   OpenProducerRequest: { target: 'stream', shared: 'name' },
   FindReceiptRequest: { target: 'stream', checked: 'idempotency_key' },
   ReadRequest: {

@@ -238,7 +238,7 @@ export class Command<In> {
     events: readonly NewEvent[],
   ): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
-    const conditions = this.loads.map(({ condition }) => condition);
+    const conditions = this.contender.reserving(this.loads.map(({ condition }) => condition));
     if (this.delivery === undefined) {
       const terms = ignoringDefaults({ conditions, idempotencyKey: idempotencyKey ?? '' }, own, this.defaults);
       return this.target.producer.appendChecked(events, terms, signal);

@@ -1,4 +1,5 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { ConditionTerms } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
 
@@ -30,6 +31,11 @@ const BACKOFF_SHARE = 1 / 4;
  * notice it. After this many wins in a row, they leave it a gap of this many attempts.
  */
 const STREAK = { wins: 100, gap: 8 };
+/**
+ * A command that has been losing for `afterMs` asks the leader to reserve a turn for its next attempt: twice the time
+ * to read and decide, plus `slackMs`. Turns do not help against plain appends, so it takes only a few.
+ */
+const RESERVATION = { afterMs: 100, slackMs: 100, max: 4 };
 /** A window is forgotten if the client runs no command on the aggregate for this long. */
 const REMEMBERED_MS = 1000;
 const REMEMBERED_MAX = 1024;
@@ -65,6 +71,8 @@ export class Contender {
   private readonly signal: AbortSignal | undefined;
   private readonly deadlineMs: number;
   private conflicts = 0;
+  private reservationId: number | undefined;
+  private reservations = 0;
   private lastConflict: FlotillaError | undefined;
   private turn: { readonly queues: ReadonlyMap<string, Queue>; readonly end: () => void } | undefined;
   private attemptedMs = 0;
@@ -89,6 +97,19 @@ export class Contender {
     return names.length === 0 ? undefined : this.takeTurn(names);
   }
 
+  /** Returns the conditions for the current attempt, with a request for a turn at the leader if one is due. */
+  reserving(conditions: ConditionTerms[]): ConditionTerms[] {
+    if (this.conflicts === 0) return conditions;
+    const attemptMs = performance.now() - this.attemptedMs;
+    const isDue = this.context.timeoutMs - this.remainingMs >= RESERVATION.afterMs && attemptMs < LIMITS.commandTurnMs;
+    if (!isDue) return conditions;
+    this.reservationId ??= Math.floor(Math.random() * 2 ** 32);
+    // After the last turn, the id only identifies its holder.
+    const durationMs = this.reservations < RESERVATION.max ? Math.ceil(2 * attemptMs) + RESERVATION.slackMs : 0;
+    const turn = { commandId: this.reservationId, durationMs };
+    return conditions.map((terms, at) => (at === 0 ? { turn, ...terms } : terms));
+  }
+
   /**
    * Waits until the next attempt is due. `changed` are the aggregates that the command tries to change. Rejects with
    * CONDITION_FAILED at the deadline, or with CANCELLED.
@@ -98,7 +119,10 @@ export class Contender {
     const names = namesOf(changed);
     this.lastConflict = conflict;
     this.conflicts++;
-    if (turn !== undefined && names.some((name) => turn.queues.has(name))) {
+    if (conflict.reason === 'TURN_RESERVED') {
+      this.reservations++;
+      await this.attemptAfter(0);
+    } else if (turn !== undefined && names.some((name) => turn.queues.has(name))) {
       // An erasure also fails a condition, but is no sign of other contenders.
       if (conflict.reason === undefined)
         this.adjust((window) => Math.min(WINDOW.max, window + Math.min(WINDOW.step, 2 + window)));

@@ -31,7 +31,7 @@ function itemToProto({ globs = [], subtrees = [], templates = [], types = [], ta
 /** Throws INVALID_ARGUMENT if an event id is invalid. */
 export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
   return messages.map(
-    ({ globs, exclude, types, tags, subtrees, anyOf, within, after, erasureGeneration, retainedFrom }, at) => ({
+    ({ globs, exclude, types, tags, subtrees, anyOf, within, after, erasureGeneration, retainedFrom, turn }, at) => ({
       globs,
       exclude,
       types,
@@ -42,6 +42,7 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[]):
       after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
       erasureGeneration: erasureGeneration || undefined,
       retainedFrom: retainedFrom || undefined,
+      turn,
     }),
   );
 }
@@ -63,5 +64,6 @@ function conditionToProto(terms: ConditionTerms): proto.AppendCondition {
     after: terms.after === undefined ? '' : formatEventId(terms.after),
     erasureGeneration: terms.erasureGeneration ?? 0,
     retainedFrom: terms.retainedFrom ?? 0,
+    turn: terms.turn,
   };
 }

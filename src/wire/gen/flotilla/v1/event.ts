@@ -82,6 +82,12 @@ export interface AppendCondition {
   within: string[];
   erasureGeneration: number;
   retainedFrom: number;
+  turn: CommandTurn | undefined;
+}
+
+export interface CommandTurn {
+  commandId: number;
+  durationMs: number;
 }
 
 export interface Receipt {
@@ -869,6 +875,7 @@ function createBaseAppendCondition(): AppendCondition {
     within: [],
     erasureGeneration: 0,
     retainedFrom: 0,
+    turn: undefined,
   };
 }
 
@@ -903,6 +910,9 @@ export const AppendCondition: MessageFns<AppendCondition> = {
     }
     if (message.retainedFrom !== 0) {
       writer.uint32(80).int64(message.retainedFrom);
+    }
+    if (message.turn !== undefined) {
+      CommandTurn.encode(message.turn, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -998,6 +1008,71 @@ export const AppendCondition: MessageFns<AppendCondition> = {
             }
 
             message.retainedFrom = longToNumber(reader.int64());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.turn = CommandTurn.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCommandTurn(): CommandTurn {
+  return { commandId: 0, durationMs: 0 };
+}
+
+export const CommandTurn: MessageFns<CommandTurn> = {
+  encode(message: CommandTurn, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.commandId !== 0) {
+      writer.uint32(8).uint32(message.commandId);
+    }
+    if (message.durationMs !== 0) {
+      writer.uint32(16).uint32(message.durationMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CommandTurn {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCommandTurn();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.commandId = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
             continue;
           }
         }
