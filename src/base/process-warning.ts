@@ -1,5 +1,5 @@
-import { maskSecrets } from './secrets.js';
 import { escapeControls } from './control-characters.js';
+import { maskSecrets } from './secrets.js';
 import type { WarningCode } from './warning-codes.js';
 
 /** The arguments for `process.emitWarning`. Node.js prints `detail` below the message. */

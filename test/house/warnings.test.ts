@@ -3,12 +3,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.js';
+import { processWarning } from '../../src/base/index.js';
 import { WARNINGS } from '../../src/base/warning-codes.js';
 import { warnOnce } from '../../src/client/warnings.js';
 import { linesOf } from '../support/docs.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { assertNoWarnings } from '../support/warnings.js';
-import { processWarning } from '../../src/base/index.js';
 
 const source = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('.ts'))

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { freePort } from '../support/processes/free-ports.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
 import { assertNoWarnings } from '../support/warnings.js';
+import { packedPackage, ROOT, run } from './packed-package.js';
 
 const { folder } = await packedPackage();
 const cwd = join(folder, 'shop');

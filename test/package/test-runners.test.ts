@@ -4,9 +4,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { followPage } from '../support/docs.js';
+import { assertNoWarnings } from '../support/warnings.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 import { projectWith } from './tools.js';
-import { assertNoWarnings } from '../support/warnings.js';
 
 const { folder, installed } = await packedPackage();
 const tools = join(await projectWith(['jest@30.5.2', 'vitest@4.1.12']), 'node_modules');

@@ -4,8 +4,8 @@ import {
   FlotillaError,
   IN_PROCESS,
   invalidArgument,
-  toFlotillaError,
   processWarning,
+  toFlotillaError,
   type WarningCode,
 } from '../../base/index.js';
 import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../rpc/index.js';
