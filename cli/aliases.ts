@@ -1,3 +1,4 @@
+/** Second spellings of verbs and flags. They keep working, but only docs/reference/compatibility.md lists them. */
 import { type Command, Option } from 'commander';
 
 /** Aliases for subcommand names. An alias is skipped if the command family already uses that verb. */
@@ -46,7 +47,9 @@ export function withAliases(command: Command): Command {
     for (const [flags, fixed] of FLAGS[option.flags] ?? []) {
       // In a read, --to would suggest the end of the range.
       if (isReader && flags.startsWith('--to')) continue;
-      const alias = addAlias(command, flags, `same as ${option.long}${fixed === undefined ? '' : ` ${fixed}`}`);
+      const alias = addAlias(command, flags, option.description);
+      // The commands for parked events read the variable of --glob, but show the flag that other commands have.
+      if (option.long === '--glob') alias?.hideHelp(false);
       if (alias !== undefined)
         command.on(`option:${alias.name()}`, (value?: string) => emit(command, option, fixed ?? value));
     }
@@ -54,7 +57,7 @@ export function withAliases(command: Command): Command {
   for (const child of command.commands) {
     for (const verb of VERBS[child.name()] ?? []) if (findSubcommand(command, verb) === undefined) child.alias(verb);
     if (child === findSubcommand(command, 'delete') || ['reset', 'rebuild', 'seek', 'skip'].includes(child.name()))
-      addAlias(child, '-y, --yes', 'accepted for consistency; this command does not ask for confirmation');
+      addAlias(child, '-y, --yes');
     withAliases(child);
   }
   return command;
@@ -62,7 +65,7 @@ export function withAliases(command: Command): Command {
 
 /** Adds --dry-run to a command that previews by default. The flag overrides --yes-lose-events. */
 function addDryRun(command: Command): void {
-  addAlias(command, '--dry-run', 'only preview, even with --yes-lose-events');
+  addAlias(command, '--dry-run');
   command.hook('preAction', () => {
     if (command.getOptionValue('dryRun') === true) command.setOptionValue('yesLoseEvents', false);
   });
@@ -72,8 +75,8 @@ export function findSubcommand(command: Command, word: string): Command | undefi
   return command.commands.find((each) => each.name() === word || each.aliases().includes(word));
 }
 
-function addAlias(command: Command, flags: string, description: string): Option | undefined {
-  const alias = new Option(flags, description).helpGroup('Aliases:');
+function addAlias(command: Command, flags: string, description?: string): Option | undefined {
+  const alias = new Option(flags, description).hideHelp();
   if (command.options.some(({ long, short }) => long === alias.long || (short && short === alias.short)))
     return undefined;
   aliasOptions.add(alias);

@@ -2,56 +2,81 @@ import { Command, CommanderError, Option } from 'commander';
 import { MASK, maskSecrets, oneLine } from '../src/base/index.js';
 import { VERSION } from '../src/node/config/index.js';
 import { findSubcommand, withAliases } from './aliases.js';
-import { backupsHint, type CommandWord, findCommandWord, similarName } from './command-word.js';
+import { type CommandWord, findCommandWord, similarName } from './command-word.js';
 import { addFlagChecks } from './flag-checks.js';
+import { COMMAND_HELP, overviewOf } from './help.js';
 import { invalidUtf8Problem } from './io/invalid-utf8.js';
 import { COMMON_OPTIONS } from './io/options.js';
 import { EXIT, printError, reportError } from './io/output.js';
+import { intendedCommand, usageHint } from './usage-hints.js';
 
-/** Command modules are loaded lazily, because startup dominates the run time of a short command. */
-const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
-  serve: async () => (await import('./server/serve.js')).serveCommand(),
-  dev: async () => (await import('./dev/dev.js')).devCommand(),
-  produce: async () => (await import('./events/produce.js')).produceCommand(),
-  backup: async () => (await import('./data/backup.js')).backupCommand(),
-  backups: async () => (await import('./data/backups.js')).backupsCommand(),
-  restore: async () => (await import('./data/restore.js')).restoreCommand(),
-  consume: async () => (await import('./events/consume.js')).consumeCommand(),
-  get: async () => (await import('./events/get.js')).getCommand(),
-  trace: async () => (await import('./events/trace.js')).traceCommand(),
-  export: async () => (await import('./events/export.js')).exportCommand(),
-  import: async () => (await import('./import/import.js')).importCommand(),
-  imports: async () => (await import('./streams/imports.js')).importsCommand(),
-  erase: async () => (await import('./events/erase.js')).eraseCommand(),
-  erasures: async () => (await import('./events/erase.js')).erasuresCommand(),
-  namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
-  cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
-  doctor: async () => (await import('./cluster/doctor.js')).doctorCommand(),
-  bench: async () => (await import('./cluster/bench.js')).benchCommand(),
-  inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
-  verify: async () => (await import('./data/verify.js')).verifyCommand(),
-  dump: async () => (await import('./data/dump.js')).dumpCommand(),
-  salvage: async () => (await import('./data/salvage.js')).salvageCommand(),
-  repair: async () => (await import('./data/repair.js')).repairCommand(),
-  resync: async () => (await import('./data/resync.js')).resyncCommand(),
-  channel: async () => (await import('./streams/channel.js')).channelCommand(),
-  group: async () => (await import('./groups/group.js')).groupCommand(),
-  webhook: async () => (await import('./groups/webhook.js')).webhookCommand(),
-  projection: async () => (await import('./streams/projection.js')).projectionCommand(),
-  scheduled: async () => (await import('./groups/scheduled.js')).scheduledCommand(),
-  recurring: async () => (await import('./groups/recurring.js')).recurringCommand(),
-  stream: async () => (await import('./streams/stream.js')).streamCommand(),
-  keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),
-  key: async () => (await import('./auth/key.js')).keyCommand(),
-  user: async () => (await import('./auth/user.js')).userCommand(),
-  token: async () => (await import('./auth/token.js')).tokenCommand(),
-  context: async () => (await import('./cluster/context.js')).contextCommand(),
-  sim: async () => (await import('./server/sim.js')).simCommand(),
-  completion: async () => (await import('./completion.js')).completionCommand(),
+type Commands = Readonly<Record<string, () => Promise<Command>>>;
+
+/** The commands under each heading of --help. They load lazily, because startup dominates a short run. */
+const DEFINITIONS: Readonly<Record<string, Commands>> = {
+  Running: {
+    serve: async () => (await import('./server/serve.js')).serveCommand(),
+    dev: async () => (await import('./dev/dev.js')).devCommand(),
+  },
+  Events: {
+    produce: async () => (await import('./events/produce.js')).produceCommand(),
+    consume: async () => (await import('./events/consume.js')).consumeCommand(),
+    get: async () => (await import('./events/get.js')).getCommand(),
+    trace: async () => (await import('./events/trace.js')).traceCommand(),
+    namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
+    import: async () => (await import('./import/import.js')).importCommand(),
+    imports: async () => (await import('./streams/imports.js')).importsCommand(),
+    export: async () => (await import('./events/export.js')).exportCommand(),
+    scheduled: async () => (await import('./groups/scheduled.js')).scheduledCommand(),
+    recurring: async () => (await import('./groups/recurring.js')).recurringCommand(),
+    erase: async () => (await import('./events/erase.js')).eraseCommand(),
+    erasures: async () => (await import('./events/erase.js')).erasuresCommand(),
+  },
+  Consumers: {
+    group: async () => (await import('./groups/group.js')).groupCommand(),
+    webhook: async () => (await import('./groups/webhook.js')).webhookCommand(),
+    projection: async () => (await import('./streams/projection.js')).projectionCommand(),
+    channel: async () => (await import('./streams/channel.js')).channelCommand(),
+  },
+  Cluster: {
+    cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
+    stream: async () => (await import('./streams/stream.js')).streamCommand(),
+    doctor: async () => (await import('./cluster/doctor.js')).doctorCommand(),
+  },
+  Backups: {
+    backup: async () => (await import('./data/backup.js')).backupCommand(),
+    backups: async () => (await import('./data/backups.js')).backupsCommand(),
+    restore: async () => (await import('./data/restore.js')).restoreCommand(),
+  },
+  Access: {
+    keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),
+    key: async () => (await import('./auth/key.js')).keyCommand(),
+    user: async () => (await import('./auth/user.js')).userCommand(),
+    token: async () => (await import('./auth/token.js')).tokenCommand(),
+  },
+  'Stopped nodes': {
+    inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
+    verify: async () => (await import('./data/verify.js')).verifyCommand(),
+    dump: async () => (await import('./data/dump.js')).dumpCommand(),
+    salvage: async () => (await import('./data/salvage.js')).salvageCommand(),
+    repair: async () => (await import('./data/repair.js')).repairCommand(),
+    resync: async () => (await import('./data/resync.js')).resyncCommand(),
+  },
+  Tools: {
+    context: async () => (await import('./cluster/context.js')).contextCommand(),
+    completion: async () => (await import('./completion.js')).completionCommand(),
+    bench: async () => (await import('./cluster/bench.js')).benchCommand(),
+    sim: async () => (await import('./server/sim.js')).simCommand(),
+  },
 };
 
-export const COMMANDS: typeof DEFINITIONS = Object.fromEntries(
-  Object.entries(DEFINITIONS).map(([name, define]) => [name, async () => withAliases(await define())]),
+export const COMMANDS: Commands = Object.fromEntries(
+  Object.entries(DEFINITIONS).flatMap(([heading, commands]) =>
+    Object.entries(commands).map(([name, define]) => [
+      name,
+      async () => withAliases(await define()).helpGroup(heading),
+    ]),
+  ),
 );
 
 const allCommands = (): Promise<Command[]> => Promise.all(Object.values(COMMANDS).map((make) => make()));
@@ -117,13 +142,13 @@ function prepared(command: Command): Command {
     .exitOverride()
     .version(VERSION, '-V, --version', "print Flotilla's version")
     .helpOption('-h, --help', 'show this help')
+    .configureHelp(COMMAND_HELP)
     .configureOutput({
       outputError: (message, write) => {
         const isUnknown = message.startsWith('error: unknown option');
         // The value of a misspelled option may be a password.
         const shown = isUnknown ? message.replace(/=.*'/s, `=${MASK}'`) : message;
-        const meant = fullName(command) === 'flotilla backup' ? backupsHint(command.args[0]) : undefined;
-        const hint = meant ?? (isUnknown ? `${fullName(command)} --help lists them` : '');
+        const hint = usageHint(command) ?? (isUnknown ? `${fullName(command)} --help lists them` : '');
         write(`${oneLine(maskSecrets(shown.trim()))}${hint && ` (${hint})`}\n`);
       },
     });
@@ -157,31 +182,8 @@ async function help(name?: string): Promise<number> {
     (await load(name)).outputHelp();
     return EXIT.success;
   }
-  const program = new Command('flotilla')
-    .usage('[options] [command]')
-    .description('A Raft-replicated, clustered event store.');
-  program
-    .version(VERSION, '-V, --version', "print Flotilla's version")
-    .helpOption('-h, --help', 'show help for flotilla or a command');
-  for (const make of Object.values(COMMANDS)) program.addCommand(await make());
-  process.stdout.write(`${program.helpInformation()}
-Without a command, flotilla starts a server. Its options:
-
-${optionsOf(await load('serve'))}
-Examples:
-  $ flotilla dev --demo
-  $ flotilla -p 3000 -d ./data
-  $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
-  $ flotilla consume -n '/food/**' -t
-  $ flotilla cluster status
-`);
+  process.stdout.write(overviewOf(await allCommands()));
   return EXIT.success;
-}
-
-/** The part of a command's help that lists its options. */
-function optionsOf(command: Command): string {
-  const [, ...sections] = command.helpInformation().split(/\n\n/);
-  return sections.slice(1).join('\n\n');
 }
 
 function misplaced(found: CommandWord): number {
@@ -195,7 +197,7 @@ function misplaced(found: CommandWord): number {
 
 function unknownCommand(word: string): number {
   const quoted = JSON.stringify(maskSecrets(word).slice(0, 64));
-  const similar = similarName(word, NAMES);
+  const similar = intendedCommand(word) ?? similarName(word, NAMES);
   const suggestion = similar === undefined ? '' : `; did you mean ${similar}?`;
   return usage(`unknown command ${quoted}${suggestion} (flotilla --help lists the commands)`);
 }

@@ -65,12 +65,12 @@ export function candidatesFor(program: Command, words: readonly string[]): Candi
   let all: Candidate[];
   if (open !== undefined) all = valuesFor(/<(.*)>/.exec(open.flags)?.[1] ?? '', current);
   else if (current.startsWith('-'))
-    all = [...options.map(({ long = '', description }): Candidate => [long, description]), ['--help']];
+    all = [
+      ...options.filter(({ hidden }) => !hidden).map(({ long = '', description }): Candidate => [long, description]),
+      ['--help'],
+    ];
   else if (command.commands.length === 0) all = valuesFor(command.registeredArguments[0]?.name() ?? '', current);
-  else
-    all = command.commands.flatMap((each) =>
-      [each.name(), ...each.aliases()].map((word): Candidate => [word, each.description()]),
-    );
+  else all = command.commands.map((each) => [each.name(), each.description()]);
   return [...new Map(all.map((each) => [each[0], each])).values()].filter(([word]) => word.startsWith(current));
 }
 

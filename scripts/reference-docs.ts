@@ -4,12 +4,12 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Command, type Option } from 'commander';
-import { isAlias, withAliases } from '../cli/aliases.js';
 import { addPermissionOptions } from '../cli/auth/permission-options.js';
 import { COMMANDS } from '../cli/command-line.js';
 import { addReadOptions } from '../cli/events/consume.js';
+import { environmentHelp } from '../cli/io/environment.js';
 import { addFilterOptions } from '../cli/io/filter-options.js';
-import { addDirectoryOptions, addPageOptions, COMMON_OPTIONS, ENVIRONMENT_HELP } from '../cli/io/options.js';
+import { addDirectoryOptions, addPageOptions, COMMON_OPTIONS } from '../cli/io/options.js';
 import { serveCommand } from '../cli/server/serve.js';
 import { TRANSITIONS } from '../src/stream/consumers/delivery-state.js';
 import { escaped, table, withTable } from './markdown.js';
@@ -22,9 +22,8 @@ const CLI_INTRODUCTION = `# Command line
 
 Run \`flotilla COMMAND --help\` to see this reference in a terminal. Without a command, \`flotilla\` starts a node.
 
-You can set most options of client commands through environment variables: \`--start-after\` becomes
-\`FLOTILLA_CLIENT_START_AFTER\`. Flags override the environment, which overrides the [context](../guides/contexts.md).
-Empty variables are ignored. [Input formats](input.md) covers units, times, file encodings and repeated flags.
+Connection options and secrets have [environment variables](input.md#environment-variables).
+[Input formats](input.md) covers units, times, file encodings and repeated flags.
 
 | Exit code | Meaning |
 |---|---|
@@ -36,8 +35,7 @@ Empty variables are ignored. [Input formats](input.md) covers units, times, file
 | 5 | An append condition failed |`;
 
 const SHARED_INTRODUCTION = `Each command names the shared options that it accepts.
-\`--json\` prints the result as JSON.
-Commands that do not ask for confirmation may still accept \`-y\` and \`--yes\`, for consistency.`;
+\`--json\` prints the result as JSON.`;
 
 const CONFIGURATION_INTRODUCTION = `# Configuration
 
@@ -63,27 +61,12 @@ type Row = readonly [name: string, description: string];
 
 const rowTable = (heading: string, rows: readonly Row[]): string => table([heading, 'Description'], rows);
 
-/** One row per option. An alias goes into the row of the flag that it forwards to. */
-function optionRows(options: readonly Option[]): Row[] {
-  const aliases = options.filter(isAlias).flatMap((alias) => {
-    const [, target, value] = /^same as (\S+)(?: (\S+))?$/.exec(alias.description) ?? [];
-    const names = [alias.short, alias.long].flatMap((name) => (name ? `\`${name}\`` : [])).join(', ');
-    return target === undefined ? [] : { alias, target, text: value ? `${names} for \`${value}\`` : names };
-  });
-  return options
-    .filter((option) => !aliases.some(({ alias }) => alias === option))
-    .map(({ flags, long, description }) => {
-      const others = aliases.filter(({ target }) => target === long).map(({ text }) => text);
-      return [`\`${flags}\``, `${escaped(description)}${others.length > 0 ? `. Also ${others.join(', ')}` : ''}`];
-    });
-}
+const optionRows = (options: readonly Option[]): Row[] =>
+  options.map(({ flags, description }) => [`\`${flags}\``, escaped(description)]);
 
-const rowsAddedBy = (add: (command: Command) => Command): Row[] =>
-  optionRows(visibleOptions(withAliases(add(new Command()))));
+const rowsAddedBy = (add: (command: Command) => Command): Row[] => optionRows(visibleOptions(add(new Command())));
 
-/** Whether two rows describe the same option, even if its aliases differ. */
-const isSameOption = ([name, text]: Row, [otherName, otherText]: Row): boolean =>
-  name === otherName && text.split('. Also ')[0] === otherText.split('. Also ')[0];
+const isSameOption = (row: Row, other: Row): boolean => String(row) === String(other);
 
 const FILTER_ROWS = rowsAddedBy(addFilterOptions);
 
@@ -99,7 +82,6 @@ const SHARED_OPTIONS: Readonly<Record<string, readonly Row[]>> = {
 
 /** The name under which a command lists a flag that {@link SHARED_INTRODUCTION} explains, if it is one. */
 function commonFlagOf([name, text]: Row): string | undefined {
-  if (name === '`-y, --yes`' && text.startsWith('accepted for consistency')) return '`--yes` (no effect)';
   const json = name === '`--json`' ? /^print (?:the [\w ]+ as JSON|a JSON (array|object))$/.exec(text) : null;
   if (json === null) return undefined;
   return json[1] === undefined ? name : `${name} (${json[1]})`;
@@ -128,7 +110,7 @@ function notesOf(command: Command): string {
     .configureHelp({ formatHelp: () => '' })
     .configureOutput({ writeOut })
     .outputHelp();
-  const notes = printed.replace(ENVIRONMENT_HELP, '').trim();
+  const notes = printed.replace(environmentHelp(command), '').trim();
   return notes === '' ? '' : `\`\`\`text\n${notes}\n\`\`\``;
 }
 
@@ -142,7 +124,6 @@ function commandSections(command: Command, parent = 'flotilla'): string[] {
     .map((argument): Row => [`\`${argument.name()}\``, escaped(argument.description)]);
   const usage = [
     command.commands.length === 0 && `Usage: \`${name} ${command.usage()}\`.`,
-    command.aliases().length > 0 && `Also \`${command.aliases().join('`, `')}\`.`,
     shared.length > 0 && `Shared options: ${shared.join(', ')}.`,
   ];
   return [
@@ -156,13 +137,15 @@ function commandSections(command: Command, parent = 'flotilla'): string[] {
 
 async function cliSections(): Promise<string[]> {
   const commands = await Promise.all(Object.values(COMMANDS).map((load) => load()));
-  const index = commands.map(
-    (each): Row => [`[${each.name()}](#flotilla-${each.name()})`, sentence(each.description())],
-  );
+  const index = commands.map((each, at) => [
+    each.helpGroup() === commands[at - 1]?.helpGroup() ? '' : each.helpGroup(),
+    `[${each.name()}](#flotilla-${each.name()})`,
+    sentence(each.description()),
+  ]);
   return [
     CLI_INTRODUCTION,
     '## Commands',
-    rowTable('Command', index),
+    table(['Topic', 'Command', 'Description'], index),
     '## Shared options',
     SHARED_INTRODUCTION,
     ...Object.entries(SHARED_OPTIONS).flatMap(([name, rows]) => [

@@ -54,7 +54,7 @@ export function restoreCommand(): Command {
     .option(...HISTORY_OPTION)
     .option('--replace', "take the original cluster's place in a continuous backup, instead of forking it")
     .option('--skip-erasure <id>', 'undo one erasure that a continuous backup has not purged yet (ID or STREAM:ID)')
-    .option('--advertise <address>', 'deprecated: pass it to the server instead')
+    .addOption(new Option('--advertise <address>').hideHelp())
     .option('--dry-run', 'show what would be readable, without restoring it')
     .option('--verify-only', 'verify the backup without restoring it')
     .option('--json', 'print a JSON object');

@@ -18,7 +18,7 @@ Examples:
 
 export function salvageCommand(): Command {
   const command = addFromOption(addDirectoryOptions(new Command('salvage')))
-    .description('extract the readable events of a corrupt stream, and list the missing ids')
+    .description("extract a corrupt stream's readable events and list missing ids")
     .option('--stream <name>', 'stream to salvage (default: default)')
     .option('--raft-group <number>', 'select the stream by its folder in groups/ or damaged-N/')
     .option('--backup <dir>', 'write a backup to this new or empty directory')

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { FlotillaError } from '../../src/base/index.js';
 import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
@@ -37,7 +37,7 @@ event. An existing one keeps its position and filter, and a different filter is 
 export function addReadOptions(command: Command): Command {
   return addFilterOptions(command)
     .option('--channel <name>', 'use a saved filter instead of the filter options')
-    .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
+    .addOption(new Option('--start <where>').hideHelp())
     .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
     .option('--start-at <id>', 'start at this id, inclusive')
     .option('--end-before <id>', 'end before this id')

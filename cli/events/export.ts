@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { FlotillaError } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { DEFAULT_GLOB } from '../../src/event/index.js';
@@ -21,7 +21,7 @@ Examples:
 export function exportCommand(): Command {
   const command = addReadOptions(clientCommand('export', 'export events as JSON lines', HELP))
     .option('--system', 'include system events, such as dead letters and parked events')
-    .option('--json', 'accepted for consistency; an export is always JSON')
+    .addOption(new Option('--json').hideHelp())
     .option('-o, --output <file>', 'output file, which appears only when complete (default: stdout)');
   return command.action(async () => {
     const settings = new Settings(command);

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { compileGlob } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { Output } from '../io/output.js';
@@ -12,9 +12,9 @@ Examples:
 
 /** `flotilla namespaces`: lists a stream's namespaces with their event counts. */
 export function namespacesCommand(): Command {
-  const command = clientCommand('namespaces', 'list namespaces with their event counts and first and last ids', HELP)
+  const command = clientCommand('namespaces', 'list namespaces with their event counts and id ranges', HELP)
     .argument('[glob]', 'namespaces to list (default: all except system namespaces)')
-    .option('-n, --namespace <glob>', 'same as the argument')
+    .addOption(new Option('-n, --namespace <glob>').hideHelp())
     .option('--after <namespace>', 'start after this namespace')
     .option('-l, --limit <number>', 'maximum number of namespaces (0 for no limit)')
     .option('--json', 'print one JSON object per namespace');

@@ -1,4 +1,4 @@
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { oneLine } from '../../src/base/index.js';
 import type { ParkedEvent, ParkedOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
@@ -23,7 +23,11 @@ export function parkedCommand(family: Family = 'group'): Command {
 function selectingCommand(family: Family, word: string, description: string, help: string): Command {
   return clientCommand(word, description, help.replaceAll('flotilla group', `flotilla ${family}`))
     .argument('<name>', `${NOUNS[family]} name`)
-    .option('--glob <glob>', 'select events by their original namespace; repeatable (default: all)', collect)
+    .addOption(
+      new Option('--glob <glob>', 'select events by their original namespace; repeatable (default: all)')
+        .argParser(collect)
+        .hideHelp(),
+    )
     .option('-l, --limit <number>', 'maximum number of events, earliest parked first (default: no limit)');
 }
 
@@ -116,6 +120,6 @@ async function selectionOf(settings: Settings, name: string): Promise<ParkedOpti
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.
   const { compileFilter } = await import('../../src/wire/index.js');
-  settings.checked('glob', () => compileFilter({ globs: glob }));
+  settings.checked(settings.isFlagGiven('namespace') ? 'namespace' : 'glob', () => compileFilter({ globs: glob }));
   return { ...(glob && { glob }), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
 }

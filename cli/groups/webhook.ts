@@ -1,4 +1,4 @@
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { GROUP_ORDERS, LIMITS, oneLine, parseSecretFile, SHARED_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
@@ -131,8 +131,9 @@ Example:
 function createCommand(): Command {
   const command = addSettings(clientCommand('create', 'create a webhook', CREATE_HELP))
     .argument('<name>', 'webhook name')
+    .usage('[options] <name> <url>')
     .argument('[url]', 'target URL')
-    .option('--url <url>', 'same as the argument')
+    .addOption(new Option('--url <url>').hideHelp())
     .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
     .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)');
   return command.action(async (name: string, argument?: string) => {

@@ -149,6 +149,22 @@ export function readsVariable(command: Command, option: string): boolean {
   return !command.options.some((each) => isOnCommandLine(command, each) && !lists(NOT_A_CHANGE, each.name()));
 }
 
+/** The options whose variables are documented: those that select a cluster or hold a secret. */
+const DOCUMENTED = 'host port stream context ca api-key token cluster-key backup-key user password new-password secret';
+
+const HELP_COLUMNS = 80;
+
+/** The paragraph of a command's help that names its variables, if it has any. */
+export function environmentHelp(command: Command): string {
+  const names = command.options
+    .map((option) => option.name())
+    .filter((name) => lists(DOCUMENTED, name) && variableUse(command, name) === 'always')
+    .map((name) => variableName(name).slice(ENVIRONMENT_PREFIX.length));
+  if (names.length === 0) return '';
+  const text = `Environment variables, with the prefix ${ENVIRONMENT_PREFIX}: ${names.join(', ')}.`;
+  return `\n${command.createHelp().boxWrap(text, HELP_COLUMNS)}\n`;
+}
+
 export function isOnCommandLine(command: Command, option: Option): boolean {
   return command.getOptionValueSource(option.attributeName()) === 'cli';
 }

@@ -25,12 +25,13 @@ import {
   formatConnectionString,
   parseConnectionString,
 } from '../../src/operations/index.js';
-import { isAlias } from '../aliases.js';
 import { contextOf } from '../cluster/context-file.js';
 import { endWithNpm } from '../server/stop-requests.js';
-import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './environment.js';
+import { environmentHelp, isOnCommandLine, readsVariable, variableName } from './environment.js';
 import { EXIT, warn } from './output.js';
 import { readTextFile } from './text-file.js';
+
+export const CONNECTION_HEADING = 'Connection:';
 
 /** The options that every client command accepts, before or after the command name. */
 export const COMMON_OPTIONS: readonly Option[] = [
@@ -46,28 +47,12 @@ export const COMMON_OPTIONS: readonly Option[] = [
   new Option('--cluster-key <file>', 'connect with the cluster key, which grants full access and replaces --ca'),
   new Option('--context <name>', 'use saved connection settings (see flotilla context)'),
   new Option('-v, --verbose', 'print more detail'),
-].map((option) => option.helpGroup('Connection:'));
-
-export const ENVIRONMENT_HELP = `
-You can set options through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
-is ${ENVIRONMENT_PREFIX}START_AFTER. Separate repeated values with commas. Flags override
-the environment, and empty variables are ignored.`;
+].map((option) => option.helpGroup(CONNECTION_HEADING));
 
 /** Creates a command whose options can opt in to the environment. `help` is printed after the options. */
 export function environmentCommand(name: string, description: string, help: string): Command {
   const command = new Command(name).description(description);
-  return command.addHelpText('after', () => `${ENVIRONMENT_HELP}${flagOnlyHelp(command)}\n\n${help}`);
-}
-
-const HELP_COLUMNS = 88;
-
-function flagOnlyHelp(command: Command): string {
-  const flags = command.options
-    .filter((option) => !option.hidden && !option.negate && !isAlias(option) && option.name() !== 'version')
-    .filter((option) => variableUse(command, option.name()) === 'never')
-    .map(({ long }) => long);
-  if (flags.length === 0) return '';
-  return `\n${command.createHelp().boxWrap(`Not read from the environment: ${flags.join(', ')}.`, HELP_COLUMNS)}`;
+  return command.addHelpText('after', () => `${environmentHelp(command)}\n${help}`);
 }
 
 /** Creates a command with the connection options. If it never connects, it ignores FLOTILLA_URL. */

@@ -9,7 +9,7 @@ export async function importBuilt<Module>(root: string, path: string): Promise<M
 
 type Commands = Record<string, () => Command | Promise<Command>>;
 
-/** Lists every command, positional argument and flag of a built checkout. */
+/** Lists every command, alias, positional argument and flag of a built checkout, including hidden ones. */
 export async function cliFlags(root: string): Promise<string[]> {
   const { COMMANDS } = await importBuilt<{ COMMANDS?: Commands }>(root, 'cli/command-line.js');
   const entries: string[] = [];
@@ -27,9 +27,10 @@ function entriesOf(name: string, command: Command): string[] {
     `argument ${position + 1}`,
     ...(required ? [] : [`argument ${position + 1} is optional`]),
   ]);
+  const aliases = command.aliases().map((alias) => `alias ${alias}`);
   return [
     name,
-    ...[...positions, ...flags].map((entry) => `${name}: ${entry}`),
+    ...[...aliases, ...positions, ...flags].map((entry) => `${name}: ${entry}`),
     ...command.commands.flatMap((child) => entriesOf(`${name} ${child.name()}`, child)),
   ];
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -43,14 +43,18 @@ test('every command family has the common verbs and flags', async () => {
   }
 });
 
-test('completion offers commands, aliases, flags, option values and files', async () => {
+test('completion offers commands, flags, option values and files, but no hidden spellings', async () => {
   const root = await program();
   const expected = {
     pro: ['produce', 'projection'],
-    '-H a group parked re': ['replay', 'remove'],
-    'webhook deliv': ['deliveries'],
+    '-H a group parked re': ['replay'],
+    'webhook deliv': [],
     'webhook rotate shop --ov': ['--overlap'],
-    'key delete k --y': ['--yes'],
+    'key delete k --y': [],
+    'stream rm s --y': ['--yes'],
+    'consume --start': ['--start-after', '--start-at'],
+    'group parked list g --n': ['--namespace'],
+    'group parked list g --g': [],
     '--data-d': ['--data-dir'],
     'group create g --order ': ['namespace', 'all', 'none'],
     'import docs/refer': ['docs/reference/'],
@@ -63,6 +67,58 @@ test('completion offers commands, aliases, flags, option values and files', asyn
     );
   assert.match((await runCli(['completion', 'bash'])).stdout, /flotilla complete --/);
   assert.equal((await runCli(['complete', '--', 'prod'])).stdout, 'produce\tappend events\n:4\n');
+});
+
+const helpOf = async (line: string): Promise<string> => (await callCli([...line.split(' '), '--help'])).stdout;
+
+test('the overview starts with examples, and has one line for each command and main server option', async () => {
+  const { stdout } = await callCli(['--help']);
+  const lines = stdout.trimEnd().split('\n');
+  assert.ok(lines.length <= 75, `${lines.length} lines`);
+  assert.deepEqual(
+    lines.filter(({ length }) => length > 80),
+    [],
+  );
+  assert.match(stdout, /Examples:.*Running:.*Events:.*Stopped nodes:/s);
+  for (const name of Object.keys(COMMANDS)) assert.match(stdout, new RegExp(`^  ${name}  `, 'm'));
+  const { options } = await COMMANDS['serve']();
+  const shown = [...stdout.matchAll(/^ {2}(-.*>) .*?(\(default: .*)?$/gm)];
+  assert.equal(shown.length, 6);
+  for (const [line, flags, suffix = ''] of shown)
+    assert.ok(options.find((option) => option.flags === flags)?.description.endsWith(suffix), line);
+});
+
+test('help shows one spelling of each verb and flag', async () => {
+  const hidden = {
+    group: /\|/,
+    'group rm': /\||--yes/,
+    consume: /--glob|--after|--start |START_AFTER|Not read/,
+    export: /^ {2}--json/m,
+    namespaces: /--namespace|--start-after/,
+    'group create': /--to |--since|--from-now/,
+    'webhook reset': /--start|--since|--from-now/,
+    'webhook create': /--url/,
+    'group parked list': /--glob/,
+    repair: /--dry-run/,
+    restore: /^ {2}--advertise/m,
+  };
+  for (const [line, spelling] of Object.entries(hidden)) {
+    const help = await helpOf(line);
+    assert.match(help, /^Usage: /);
+    assert.doesNotMatch(help, spelling);
+  }
+  assert.match(await helpOf('group parked list'), /-n, --namespace <glob> +select.*Connection:.*API_KEY/s);
+});
+
+test('the compatibility page lists every hidden verb and flag', async () => {
+  const page = readFileSync('docs/reference/compatibility.md', 'utf8');
+  const section = page.slice(page.indexOf('## Hidden spellings'), page.indexOf('## Older gRPC clients'));
+  const hiddenIn = (command: Command): unknown[] => [
+    ...command.aliases(),
+    ...command.options.filter(({ hidden }) => hidden).map(({ long }) => long),
+    ...command.commands.flatMap(hiddenIn),
+  ];
+  for (const word of new Set(hiddenIn(await program()))) assert.ok(section.includes(`\`${word}\``), `${word}`);
 });
 
 test('--dry-run overrides a confirmation', async () => {
