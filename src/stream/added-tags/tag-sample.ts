@@ -3,8 +3,8 @@ import { LIMITS, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import { selected } from '../consumers/selected.js';
 import type { Stream } from '../stream.js';
-import { indexKeptFrom, retryIfOvertaken } from '../stream-group.js';
-import { stepBytesOf, type UntaggedRequest } from './untagged-events.js';
+import { retryIfOvertaken } from '../stream-group.js';
+import { indexAfter, stepBytesOf, type UntaggedRequest } from './untagged-events.js';
 
 interface SampleRequest extends Omit<UntaggedRequest, 'limit' | 'wastedBytesMax'> {
   /** Adds the query's oldest and newest events, whose tags may have outdated values. */
@@ -34,9 +34,8 @@ export function sampleTag(stream: Stream, request: SampleRequest): Promise<Sampl
 /** False if a search would scan many records, because the index is not converted yet or cannot be written. */
 async function canSearch({ group, index }: Stream, { afterCounter, slices }: SampleRequest): Promise<boolean> {
   const to = group.state.appliedIndex;
-  const from = await indexKeptFrom(group, afterCounter + 1);
-  if (from === undefined || index.isShort({ from, to })) return true;
-  return index.isShort({ from, to: (await index.query(to, (view) => view.unconvertedThrough, slices)) ?? to });
+  const unconverted = (await index.query(to, (view) => view.unconvertedThrough, slices)) ?? to;
+  return unconverted === 0 || index.isShort({ from: await indexAfter(group, afterCounter), to: unconverted });
 }
 
 async function eventsAtEnd(stream: Stream, { query, slices }: SampleRequest, backwards: boolean): Promise<Event[]> {
@@ -44,7 +43,7 @@ async function eventsAtEnd(stream: Stream, { query, slices }: SampleRequest, bac
   const search = stream.search(query, { backwards, afterCounter, limit, slices });
   const events: Event[] = [];
   let to: number = stream.state.appliedIndex;
-  let from: number = (await indexKeptFrom(stream.group, afterCounter + 1)) ?? to + 1;
+  let from = stream.first.index + 1;
   for (let readBytes = 0; from <= to && readBytes < LIMITS.tagSearchBytes; ) {
     const found = await search.next(logIndex(from), logIndex(to));
     const matches = await runSliced(slices, selected(found, query, afterCounter));

@@ -45,6 +45,13 @@ export function untaggedEvents(group: StreamGroup, index: EventIndex, request: U
   });
 }
 
+/** The record at which a search after a counter starts. Only a position within the log needs a read. */
+export async function indexAfter(group: StreamGroup, afterCounter: number): Promise<number> {
+  const first = firstOf(group);
+  if (afterCounter < first.firstCounter) return first.index + 1;
+  return (await indexKeptFrom(group, afterCounter + 1)) ?? group.state.appliedIndex + 1;
+}
+
 /** Even the smallest step of a search costs about as much as reading this much of the log. */
 const STEP_BYTES = 8 * 1024;
 
@@ -61,7 +68,7 @@ async function* candidates(
   const { query, afterCounter, limit, slices } = request;
   const to = group.state.appliedIndex;
   const search = new Search(index, query, { afterCounter, limit, slices, withAddedTags: true });
-  for (let from: number = (await indexKeptFrom(group, afterCounter + 1)) ?? to + 1; from <= to; ) {
+  for (let from = await indexAfter(group, afterCounter); from <= to; ) {
     const span = { from, to };
     const found = await index.query(to, (view) => view.untaggedRecords(request, span), slices);
     const { indexes, through = to } = found ?? {};

@@ -11,6 +11,7 @@ import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
+import { retain } from '../derived/fixture.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
 
 async function appendTagged(client: FlotillaClient, count: number): Promise<void> {
@@ -202,4 +203,14 @@ test('a command may check one tag of an existing event, and another of its new e
   const address = store.aggregate(events.aggregate({ tags: ['email'] }, rules), { email: 'bob' });
   await store.change({ inviter, address }, () => [events.event('/members/{id}', { id: 2 }, { email: 'bob' })]);
   assert.deepEqual(warnings, []);
+});
+
+test('a check ignores the events that retention has removed', async (context) => {
+  await using cluster = await startTestCluster();
+  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  await client.typed(UNTAGGED).migrate();
+  const id = await importUsers(client, 'ann', 'bob');
+  await retain(client, 1);
+  await assert.rejects(release(client).register('cy'), NEEDED);
+  assert.match(warnings.join(), new RegExp(`such as ${id}`));
 });
