@@ -54,7 +54,7 @@ test('a leader change prints no warning, so the first error of the handler does'
     }),
   );
   await until('all handlers run', () => calls.length === namespaces.length);
-  await cluster.partition([present(await cluster.leader(), 'there is a leader')]);
+  await cluster.partition([present(cluster.leader(), 'there is a leader')]);
   isolated.resolve();
   await until('all events are redelivered', () => calls.length === 2 * namespaces.length);
   await cluster.heal();
