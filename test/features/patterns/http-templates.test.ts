@@ -1,0 +1,61 @@
+/** Each HTTP parameter that takes a pattern reports a template. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { CONDITION } from '../../../src/http/events/append.js';
+import { checkValue } from '../../../src/http/openapi/schema.js';
+import { MESSAGES } from '../../../src/http/websocket/socket-session.js';
+import { HttpApis } from '../../support/clients/http-api.js';
+import { documentedRoutes, minimalBody, samplePath } from '../../support/clients/http-operations.js';
+import { httpOptions, optionsWith } from './pattern-options.js';
+
+const apis = new HttpApis();
+after(() => apis.close());
+const address = await apis.serve({});
+
+async function assertReported(name: string, warningsOf: (pattern: string) => Promise<string> | string) {
+  assert.match(await warningsOf('/orders/{id}'), /use a glob with \*/, name);
+  assert.equal(await warningsOf('/orders/7'), '', name);
+}
+
+for (const { method, path, operation } of documentedRoutes()) {
+  const schema = operation.body?.['application/json'];
+  const inQuery = httpOptions({ properties: operation.query });
+  const inBody = httpOptions(schema ?? {});
+  const inHeader = operation.headers?.['Append-Condition'] ? httpOptions(CONDITION) : [];
+  if (inQuery.length + inBody.length + inHeader.length === 0) continue;
+
+  const send = async ({ query = {}, body = {}, headers = {} }): Promise<string> => {
+    for (const grant of body.permissions ?? []) grant.actions = ['read'];
+    if (body.settings) body.settings = { ...minimalBody(schema).settings, ...body.settings };
+    const response = await fetch(`http://${address}${samplePath(path)}?${new URLSearchParams(query)}`, {
+      method,
+      headers: { ...(schema && { 'content-type': 'application/json' }), ...headers },
+      body: schema && JSON.stringify({ ...minimalBody(schema), ...body }),
+    });
+    await response.text();
+    return response.headers.get('warning') ?? '';
+  };
+
+  test(`${method} ${path} reports a template`, async () => {
+    for (const [name] of inQuery)
+      await assertReported(name, (glob) =>
+        send({ query: { [name]: name === 'anyOf' ? JSON.stringify([{ glob }]) : glob } }),
+      );
+    for (const keys of inBody) await assertReported(keys.join(), (glob) => send({ body: optionsWith(keys, glob) }));
+    for (const keys of inHeader)
+      await assertReported(keys.join(), (glob) =>
+        send({ headers: { 'append-condition': JSON.stringify(optionsWith(keys, glob)) } }),
+      );
+  });
+}
+
+test('a WebSocket message reports a template', async () => {
+  assert.notDeepEqual(httpOptions(MESSAGES.subscribe), []);
+  for (const [op, schema] of Object.entries(MESSAGES))
+    for (const keys of httpOptions(schema))
+      await assertReported(keys.join(), (glob) => {
+        const warnings: unknown[] = [];
+        checkValue(schema, { ...minimalBody(schema), ...optionsWith(keys, glob) }, op, (each) => warnings.push(each));
+        return warnings.join('');
+      });
+});
