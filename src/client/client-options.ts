@@ -8,7 +8,7 @@ import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
 import type { ClientContext } from './connection/retry-state.js';
-import { urlOf } from './connection/url-option.js';
+import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
 import { optionsCheck } from './option-check.js';
 import { warnOnce } from './warnings.js';
 
@@ -80,6 +80,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
 
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
 export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
+  refuseMisplacedUrl(options);
   checkClientOptions(options);
   if (options.apiKey !== undefined && options.token !== undefined)
     warnOnce('FLOTILLA_IGNORED_OPTION', 'apiKey is ignored because token is set');

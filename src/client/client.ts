@@ -157,7 +157,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * @example
    * const { id } = await client.produce({ namespace: '/orders/7', data: { total: 42 } });
    */
-  produce(event: EventInput, options?: CallOptions): Promise<Receipt> {
+  produce(event: EventInput, options?: AppendOptions): Promise<Receipt> {
     return this.producer.produce(event, passingDefaults(options, this.commandTarget.defaults));
   }
 

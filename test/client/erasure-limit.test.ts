@@ -20,7 +20,7 @@ test('sends an erasure with maxEvents only once no member could ignore the limit
     {
       erase: async ({ limit }) => {
         limits.push(limit?.value);
-        return { erasure: proto.Erasure.decode(new Uint8Array()), incarnation: '' };
+        return { erasure: proto.Erasure.decode(new Uint8Array()), incarnation: '', skippedEvents: 0 };
       },
     },
   );

@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import { type ConnectionString, isConnectionString, parseConnectionString } from '../../operations/index.js';
 import { checkText } from '../arguments.js';
+import { intendedOption } from '../option-names.js';
 import { warnOnce } from '../warnings.js';
 
 const TLS_OPTIONS = ['apiKey', 'token', 'ca', 'identity'] as const;
@@ -8,6 +9,24 @@ const TLS_OPTIONS = ['apiKey', 'token', 'ca', 'identity'] as const;
 type Options = { readonly url?: string | undefined } & {
   readonly [Name in 'hosts' | (typeof TLS_OPTIONS)[number]]?: unknown;
 };
+
+const URL_SYNONYM = /^(?:dsn|connection_?(?:string|ur[il]))$/i;
+
+/** Refuses a connection string that was not passed as `url`, because the client would connect to localhost. */
+export function refuseMisplacedUrl(options: unknown): void {
+  if (options instanceof URL || isConnectionString(options))
+    throw invalidArgument('options: must be an object; pass a connection string as { url: "flotilla://..." }');
+  const given: Options = options ?? {};
+  if ((given.url ?? given.hosts) !== undefined) return;
+  for (const [key, value] of Object.entries(given)) {
+    const text = value instanceof URL ? value.href : value;
+    if (typeof text !== 'string') continue;
+    // A program may pass its whole configuration, with the connection string of its database.
+    const isAddress = isConnectionString(text) || /^[\w.-]+:\d+(?:,|$)/.test(text);
+    if ((isAddress && URL_SYNONYM.test(key)) || (isConnectionString(text) && intendedOption(key, ['hosts'])))
+      throw invalidArgument(`options: the key ${JSON.stringify(key)} is not supported here; did you mean "url"?`);
+  }
+}
 
 /** Parses a client's `url`. Throws INVALID_ARGUMENT if it is malformed, or if another option contradicts it. */
 export function urlOf(options: Options): ConnectionString | undefined {

@@ -356,7 +356,7 @@ export class BatchSender implements ProduceLinkEvents {
 
   private abandonOnAbort(call: PendingCall, outcome: Promise<Receipt>, signal: AbortSignal): void {
     const release = onAbort([signal], () => this.abandon(call));
-    outcome.then(release, release);
+    call.onSettled = () => void outcome.then(release, release);
   }
 
   private abandon(call: PendingCall): void {

@@ -2,6 +2,7 @@ import { counter, FlotillaError, LIMITS, rejectedEventOf } from '../../base/inde
 import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
 import { type AppendTerms, NO_TERMS } from './append-options.js';
+import { rejectInCaller } from './caller-stack.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
 
@@ -18,8 +19,9 @@ export class PendingCall {
   settled = false;
   /** Undefined until the call is assigned to a batch. */
   batch: Batch | undefined;
-  private resolvePromise: (receipt: Receipt) => void = NOOP;
-  private rejectPromise: (error: FlotillaError) => void = NOOP;
+  /** Use this instead of a second handler on the promise, which would hide the caller from an error's stack. */
+  onSettled: () => void = NOOP;
+  private resolvePromise: (receipt: Receipt | Promise<never>) => void = NOOP;
 
   constructor(events: readonly NewEvent[], bytes: number, deadlineMs: number, terms = NO_TERMS) {
     this.events = events;
@@ -33,9 +35,8 @@ export class PendingCall {
    * generation may still refer to the call, and would then retain the receipt and a command's history.
    */
   outcome(): Promise<Receipt> {
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve) => {
       this.resolvePromise = resolve;
-      this.rejectPromise = reject;
     });
   }
 
@@ -43,10 +44,13 @@ export class PendingCall {
   settle(answer: Receipt | FlotillaError): boolean {
     if (this.settled) return false;
     this.settled = true;
-    if (answer instanceof FlotillaError) this.rejectPromise(answer);
-    else this.resolvePromise(answer);
+    if (answer instanceof FlotillaError) this.resolvePromise(rejectInCaller(answer, this.onSettled));
+    else {
+      this.resolvePromise(answer);
+      this.onSettled();
+    }
     this.resolvePromise = NOOP;
-    this.rejectPromise = NOOP;
+    this.onSettled = NOOP;
     return true;
   }
 }

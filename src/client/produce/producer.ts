@@ -73,7 +73,7 @@ export class Producer implements AsyncDisposable {
    * @example
    * const { id } = await producer.produce({ namespace: '/orders/7', data: { total: 42 } });
    */
-  produce(event: EventInput, options?: CallOptions): Promise<Receipt> {
+  produce(event: EventInput, options?: AppendOptions): Promise<Receipt> {
     return this.submit(() => [toNewEvent(event, 'event')], options);
   }
 

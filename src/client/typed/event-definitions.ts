@@ -145,6 +145,12 @@ export type StateOf<Definition> = Definition extends AggregateDefinition<string,
 /** Infers a schema, and then resolves to a small type, so that the compiler need not expand the library's members. */
 type BareSchema<Schema> = Schema extends StandardSchema ? StandardSchema : Schema & StandardSchema;
 
+type DefinitionsOf<Schemas> = {
+  readonly [Template in keyof Schemas]:
+    | BareSchema<Schemas[Template]>
+    | EventDefinition<Template & string, Schemas[Template]>;
+};
+
 /**
  * Infers the keys that all `tags` functions return, and then resolves to `unknown`, so that the compiler does not check
  * the definitions a second time.
@@ -188,20 +194,20 @@ type CheckedOrder<Tag extends string, Derived extends string, Schema> = [Tag] ex
  */
 export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
 export function defineEvents<Schemas, TagName extends string = never, OrderTag extends string = never>(
-  definitions: {
-    readonly [Template in keyof Schemas]:
-      | BareSchema<Schemas[Template]>
-      | EventDefinition<Template & string, Schemas[Template]>;
-  } & TagNamesIn<TagName> &
-    OrderTagsIn<OrderTag>,
+  definitions: DefinitionsOf<Schemas> & TagNamesIn<TagName> & OrderTagsIn<OrderTag>,
 ): EventDefinitions<
   {
     readonly [Template in keyof Schemas]: CheckedOrder<OrderTag, TagName, SchemaOrNone<Schemas[Template]>>;
   } & DerivedTags<TagName>,
   true
 >;
-// `ReturnType` and `Parameters` see only the last signature, and programs for 0.2.0 expect the first.
+// No valid call reaches the next two signatures. With more than three, the compiler reports only the last one's error.
 export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
+// `ReturnType` and `Parameters` also see only the last signature. They infer no `Given`, so for them it equals the
+// first, as programs for 0.2.0 expect.
+export function defineEvents<const Schemas extends EventSchemas, Given = unknown>(
+  definitions: unknown extends Given ? Schemas : DefinitionsOf<Given>,
+): EventDefinitions<Schemas>;
 export function defineEvents(definitions: object): unknown {
   checkOptions(definitions, {}, 'schemas');
   return new EventDefinitions(Object.entries(definitions).map(([text, given]) => new EventKind(text, given)));

@@ -48,17 +48,18 @@ export type TypedEventInput<Template extends string = string, Data = unknown> = 
     ? { readonly data?: Data }
     : { readonly data: Data });
 
-export type TemplateOf<Schemas extends EventSchemas> = keyof Schemas & string;
+// `[Type][0]` is `Type` without its alias. Errors and hovers would show the alias, with all schemas as its argument.
+// An import restores the alias, so this takes effect only in the published declarations, which are one file.
+export type TemplateOf<Schemas extends EventSchemas> = [keyof Schemas & string][0];
 
 /** The defined events that a glob can match, or all of them if no glob is given. */
-export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = EventsOf<
-  Schemas,
-  SelectedBy<Glob, TemplateOf<Schemas>>
->;
+export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = [
+  EventsOf<Schemas, SelectedBy<Glob, TemplateOf<Schemas>>>,
+][0];
 
-type EventsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>> = {
-  [Template in Templates]: TypedEvent<Template, SchemaOutput<Schemas[Template]>>;
-}[Templates];
+type EventsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>> = [
+  { [Template in Templates]: TypedEvent<Template, SchemaOutput<Schemas[Template]>> }[Templates],
+][0];
 
 declare const createdFrom: unique symbol;
 
@@ -80,20 +81,24 @@ type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'
  * The result of `event()`. With bare schemas, its data is typed, because programs written for 0.2.0 read the data of an
  * input. Other definitions spare the compiler that union.
  */
-export type CreatedAt<Schemas extends EventSchemas> = CreatedEvent<
-  TemplateOf<Schemas>,
-  Schemas extends DerivedTags<never>
-    ? EventInput['data']
-    : Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
->;
+export type CreatedAt<Schemas extends EventSchemas> = [
+  CreatedEvent<
+    TemplateOf<Schemas>,
+    Schemas extends DerivedTags<never>
+      ? EventInput['data']
+      : Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
+  >,
+][0];
 
 /** The events that may be appended. */
-export type InputAt<Schemas extends EventSchemas> = LiteralAt<Schemas> | CreatedAt<Schemas>;
+export type InputAt<Schemas extends EventSchemas> = [LiteralAt<Schemas> | CreatedAt<Schemas>][0];
 
 /** The events that may be appended without `event()`. */
-export type LiteralAt<Schemas extends EventSchemas> = {
-  [Template in TemplateOf<Schemas>]: TypedEventInput<Template, SchemaInput<Schemas[Template]>>;
-}[TemplateOf<Schemas>];
+export type LiteralAt<Schemas extends EventSchemas> = [
+  {
+    [Template in TemplateOf<Schemas>]: TypedEventInput<Template, SchemaInput<Schemas[Template]>>;
+  }[TemplateOf<Schemas>],
+][0];
 
 /** The fields of an event besides its namespace and data. */
 export type EventOptions = Omit<EventInput, 'namespace' | 'data'>;

@@ -46,6 +46,8 @@ function formatPath(path: SchemaIssue['path'] = []): string {
 /** Standard Schema gives an issue no code, so this recognizes the wording of the common libraries. */
 export function withDateAdvice(error: unknown): unknown {
   if (!(error instanceof TypeError && /expected date.* received (string|")/i.test(error.message))) return error;
-  const advice = 'JSON stores a Date as a string, so use a schema that converts it back, such as z.coerce.date()';
+  const advice =
+    'JSON stores a Date as a string, so use a schema that converts it back, such as ' +
+    'z.union([z.date(), z.string()]).pipe(z.coerce.date())';
   return new TypeError(`${error.message}; ${advice}`);
 }

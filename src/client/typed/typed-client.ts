@@ -135,7 +135,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   }
 
   /** Appends one event. See {@link FlotillaClient.produce}. */
-  produce(event: InputAt<Schemas>, options?: CallOptions): Promise<Receipt> {
+  produce(event: InputAt<Schemas>, options?: TypedAppendOptions<TagNameOf<Schemas, IsStrict>>): Promise<Receipt> {
     return this.append([event], options);
   }
 

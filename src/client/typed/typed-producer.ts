@@ -28,7 +28,7 @@ export class TypedProducer<In> implements AsyncDisposable {
   }
 
   /** See {@link Producer.produce}. */
-  produce(event: In, options?: CallOptions): Promise<Receipt> {
+  produce(event: In, options?: TypedAppendOptions): Promise<Receipt> {
     return this.append([event], options);
   }
 

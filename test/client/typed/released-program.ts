@@ -7,6 +7,11 @@ const schemas = {
   '/orders/{id}/refunded': z.object({ total: z.number(), reason: z.string() }),
 };
 const shop: ReturnType<typeof defineEvents<typeof schemas>> = defineEvents(schemas);
+export const given: Parameters<typeof defineEvents<typeof schemas>> = [schemas];
+export const wrapped = (...all: Parameters<typeof defineEvents>): ReturnType<typeof defineEvents> =>
+  defineEvents(...all);
+export const mapped = [schemas].map(defineEvents).map(({ globs }) => globs);
+export const assigned: (all: typeof schemas) => { globs: readonly string[] } = defineEvents;
 
 export async function inputs(client: FlotillaClient): Promise<number[]> {
   const typed = client.typed(shop);

@@ -22,8 +22,9 @@ function check(text: string) {
   return { errors, instantiations: program.getInstantiationCount() };
 }
 
-test('each misuse of the typed API causes one short compiler error that explains it', () => {
-  const lines = readFileSync(PATH, 'utf8').split('\n');
+/** Compiles a program against the published declarations. Returns each error, with the text of its comment. */
+function expectedErrorsIn(path: string) {
+  const lines = readFileSync(path, 'utf8').replace('src/client/index.js', 'dist/client.cjs').split('\n');
   const expected = lines.flatMap((line, at) => {
     const part = /@ts-expect-error (.*)/.exec(line)?.[1];
     return part === undefined ? [] : [{ line: at + 1, part }];
@@ -34,9 +35,20 @@ test('each misuse of the typed API causes one short compiler error that explains
     expected.map(({ line }) => line),
     errors.map(({ message }) => message).join('\n'),
   );
-  for (const [at, { message }] of errors.entries()) {
-    assert.ok(message.includes(expected[at]?.part ?? ''), message);
-    // A mistake in a definition is reported for both forms of defineEvents.
+  return errors.map(({ message }, at) => ({ message, part: expected[at].part }));
+}
+
+test('the error for a common slip names it in the first 300 characters', () => {
+  for (const { message, part } of expectedErrorsIn('test/client/typed/slips-program.ts')) {
+    assert.ok(message.slice(0, 300).includes(part), `${part}: ${message}`);
+    assert.doesNotMatch(message, /(?:At|TemplateOf)<|'(?:version|data)' does not exist/);
+  }
+});
+
+test('each misuse of the typed API causes one short compiler error that explains it', () => {
+  for (const { message, part } of expectedErrorsIn(PATH)) {
+    assert.ok(message.includes(part), message);
+    // A mistake in a definition is reported with each enclosing type.
     if (!message.startsWith('No overload')) assert.ok(message.length < 400, message);
   }
 });

@@ -28,7 +28,8 @@ test('an erasure refuses a template as an exclusion, and accepts escaped braces'
 
 test('an erasure counts the events that only a parent or a leading dot keeps from its globs', async (context) => {
   const warnings = captureWarnings(context);
-  await append('/c/7', '/c/7/a', '/c/7/.b', '/c/7/a/.b/.c', '/c/70', '/c/8/a', '/c/.9/a', ...Array(101).fill('/many'));
+  await append('/c/7', '/c/7/a', '/c/7/.b', '/c/7/a/.b/.c', '/c/70', '/c/8/a', '/c/.9/a');
+  await append(...new Array(101).fill('/many'));
   const glob = '/c/7/**';
   for (const [selector, expected] of [
     [{ glob }, '3 events'],
