@@ -234,7 +234,7 @@ export async function erase(
   if (skippedEvents > 0)
     warnOnce(
       'FLOTILLA_UNERASED_EVENTS',
-      skippedEventsWarning(skippedEvents),
+      skippedEventsWarning(skippedEvents, selection.filter),
       sha256Hex(Buffer.from(JSON.stringify([context.stream, selection]))),
     );
   if (backup?.holdsOlderEvents)

@@ -12,12 +12,14 @@ import {
 } from '../../event/index.js';
 import { compileFilter, type Filter, type FilterTerms } from './filter.js';
 
-/** It does not quote the selector, which can hold personal data. */
-export function skippedEventsWarning(count: number): string {
+/** A node passes no terms, because it logs the warning and a selector can hold personal data. */
+export function skippedEventsWarning(count: number, terms: FilterTerms = {}): string {
+  const globs = [terms, ...(terms.anyOf ?? [])].flatMap((item) => [item.globs ?? [], item.templates ?? []].flat());
+  const parents = [...new Set(globs.flatMap((glob) => parentOfGlob(glob) ?? []))].join(', ') || 'a parent namespace';
   const events = count === 1 ? '1 event' : `${count === LIMITS.skippedEvents ? 'at least ' : ''}${count} events`;
   return (
-    `the erasure leaves out ${events}, because a glob such as /a/** matches neither /a itself ` +
-    'nor components that start with a dot; select by subtree to include them'
+    `the erasure leaves out ${events} in ${parents} or with a component that starts with a dot, ` +
+    'which the glob does not match; to include them, select by subtree (--subtree)'
   );
 }
 

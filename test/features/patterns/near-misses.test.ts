@@ -51,7 +51,7 @@ test('an erasure counts the events that only a parent or a leading dot keeps fro
     [{ glob: '/**/*' }],
   ]) {
     await client.erase(selector, { dryRun: true });
-    const counts = warnings.splice(0).map((each) => /leaves out (.*?),/.exec(each)?.[1]);
+    const counts = warnings.splice(0).map((each) => /leaves out (.*?) in /.exec(each)?.[1]);
     assert.deepEqual(counts, expected ? [expected] : [], JSON.stringify(selector));
   }
 });
@@ -62,7 +62,7 @@ test('the client, HTTP and the CLI each report the parent that an erasure leaves
   assert.equal((await client.erase({ glob: '/p/7/**' })).events, 1);
   const { warning } = await call('POST', '/erasures', { filter: { globs: ['/p/7/**'] } });
   const { stderr } = await cluster.command(node, ['erase', '-n', '/p/7/**', '--yes']);
-  for (const text of [warnings.join(), warning, stderr]) assert.match(text, /leaves out 1 event, .* subtree/);
+  for (const text of [warnings.join(), warning, stderr]) assert.match(text, /leaves out 1 event in .* subtree/);
 });
 
 test('setting a schema reports a keyword that is close to a known one', async (context) => {
