@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { releaseBuild } from '../cluster/compat/release-build.js';
+import { textsOf } from '../support/in-memory.js';
+import { withEmbeddedCluster } from '../support/processes/cluster.js';
+import { callCli } from '../support/processes/in-process-cli.js';
+
+const RELEASE = 'd3fca2f';
+
+const FILES = [
+  {
+    name: 'sheet',
+    flags: ['--map=data.a.b={total:number}', '--map=occurredAt={day}', '--date-order=dmy', '--time-zone=Europe/Berlin'],
+    start: '\ufeffid;note;total;day\r\n2024/001;"a;\nb";1,5;01.03.2024\r\n.net;;2;01.07.2024\r\n',
+    rest: '3;new;3;02.07.2024\r\n',
+    notes: ['a;\nb', null, 'new'],
+  },
+  {
+    // A new import of this file would stop at its first row.
+    name: 'ambiguous',
+    flags: [],
+    start: 'id,note,Timestamp\n1,a\\nb,638448966000000000\n2,C:\\\\new,\n',
+    rest: '3,new,\n',
+    notes: ['a\\nb', 'C:\\\\new', 'new'],
+  },
+  {
+    name: 'json',
+    flags: ['--map=metadata={more}', '--map=tag=source:{id}'],
+    start: '{"id":1,"note":{"a": 1.50},"more":{"b":[1, 2]}}\n{"id":2,"note":"é\\n"}\n',
+    rest: '{"id":3,"note":"new"}\n',
+    notes: [{ a: 1.5 }, 'é\n', 'new'],
+  },
+];
+
+test(
+  'a named import that 0.4.0 started continues with the same flags',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const released = join(await releaseBuild(RELEASE), 'cli/flotilla.cjs');
+    for (const { name, flags, start, rest, notes } of FILES) {
+      const map = [`--map=namespace=/${name}/{id}`, '--map=data.note={note}'];
+      const command = ['import', `--port=${cluster.node(1).port}`, `--name=${name}`, ...map, ...flags];
+      const started = promisify(execFile)(process.execPath, [released, ...command]);
+      started.child.stdin?.end(start);
+      assert.equal((await started).stdout, 'Imported 2 events\n');
+      const stdin = start + rest;
+      const continued = await callCli(command, { stdin });
+      assert.match(continued.stdout, /^Imported 1 events/, continued.stderr);
+      const texts = await textsOf(cluster.client().read({ subtree: `/${name}` }));
+      assert.deepEqual(
+        texts.map((text) => JSON.parse(text).note),
+        notes,
+      );
+      const verified = await callCli([...command, '--verify'], { stdin });
+      assert.equal(verified.stdout, 'Verified: 3 events match\n', verified.stderr);
+    }
+  }),
+);
