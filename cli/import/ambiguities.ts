@@ -3,6 +3,7 @@
  * held back while later ones supply evidence. The import then continues, warns, or stops before that row.
  */
 import { invalidArgument, LIMITS } from '../../src/base/index.js';
+import { excerpt } from '../../src/event/index.js';
 import type { Omissions } from './omissions.js';
 
 /** How much speaks for the second reading. With `none`, the input is ordinary CSV or JSON. */
@@ -18,6 +19,21 @@ interface Position {
 interface Difference extends Readonly<Position> {
   /** Shows each value with the flag that selects it. */
   readonly text: string;
+}
+
+const SHOWN_ESCAPES: Readonly<Record<string, string>> = {
+  '\\': '\\',
+  b: '<BS>',
+  f: '<FF>',
+  n: '<LF>',
+  r: '<CR>',
+  t: '<TAB>',
+};
+
+/** With JSON's escapes, a value with a line break would look like `C:\new`, and the user would choose its flag. */
+export function shown(value: string | null | undefined): string {
+  if (value === undefined) return 'part of a longer row';
+  return value === null ? 'NULL' : excerpt(value).replace(/\\(.)/g, (all, letter) => SHOWN_ESCAPES[letter] ?? all);
 }
 
 /** One alternative to the default reading. */

@@ -11,6 +11,15 @@ export const POSTGRES_NULL = '\\N';
 const ESCAPE = /\\(.?)/gs;
 const CONTROLS: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 
+/** Excludes `Q:\nWhy` and `plan B:\nwait`, which are more likely to be two lines. */
+const WINDOWS_PATH = /(?:^[A-Za-z]:|(?:\b[A-Z]:|^\\\\\w[\w.-]+)(?!\\n))(?:\\[a-z]{2}[^\\]*){1,64}/g;
+const WORD_BOUNDARIES = /\\b[^\\]+\\b/g;
+
+/** Whether a value has a backslash that neither a path nor the `\bword\b` of a regular expression explains. */
+export function suggestsEscapes(value: string): boolean {
+  return value.includes('\\') && value.replace(WINDOWS_PATH, '').replace(WORD_BOUNDARIES, '').includes('\\');
+}
+
 function meaningOf(letter: string, delimiter: string): string | undefined {
   return letter === '\\' || letter === delimiter ? letter : CONTROLS[letter];
 }

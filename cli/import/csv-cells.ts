@@ -9,13 +9,15 @@ export interface Dialect {
   readonly delimiter: string;
   /** Whether spaces around a cell are padding, as in `a, "b"`. */
   readonly isPadded: boolean;
+  /** Whether the cells are SQL literals: numbers, NULL, and text in single quotes. */
+  readonly isSql?: boolean;
   /** Without quotes, this text is null too. */
   readonly nullText?: string | undefined;
 }
 
 export interface QuoteProblem {
-  /** An `open` cell may continue on the next line. */
-  readonly quote: 'open' | 'misplaced';
+  /** An `open` cell may continue on the next line. An `encoded` one is an SQL literal such as a blob. */
+  readonly quote: 'open' | 'misplaced' | 'encoded';
   readonly column: number;
 }
 
@@ -25,6 +27,9 @@ export interface Row {
   readonly line: number;
   readonly cells: Cell[] | QuoteProblem;
 }
+
+const BARE_LITERAL = /^(?:NULL|-?(?:Inf|\d+(?:\.\d+)?(?:e[+-]?\d+)?))$/;
+const ENCODED_LITERAL = /^(?:X|unistr\()'/i;
 
 const ROW_LENGTH = 2 * LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes;
 /** A short line takes several times its length in the heap, so the lines of a long row are moved to buffers. */
@@ -56,9 +61,10 @@ export class CsvRows {
     open.texts.push(text);
     open.length += text.length + 1;
     if (open.length > ROW_LENGTH) return this.end();
-    if (!text.includes('"')) return undefined;
+    const quote = this.dialect.isSql ? "'" : '"';
+    if (!text.includes(quote)) return undefined;
     // Parsing the whole row after every line would take quadratic time.
-    const { cells } = this.rowOf(`"${text}`, line);
+    const { cells } = this.rowOf(quote + text, line);
     if (isOpen(cells)) {
       open.column += cells.column;
       return undefined;
@@ -114,23 +120,27 @@ export function parsedCells(row: string, dialect: Dialect, hasBareQuotes = false
  * The fast path for a row whose quoted cells all end at a delimiter. The parser inspects every byte, which takes longer
  * than the rest of an import.
  */
-function regularCells(row: string, { delimiter, nullText }: Dialect): Cell[] | QuoteProblem | undefined {
+function regularCells(row: string, { delimiter, nullText, isSql }: Dialect): Cell[] | QuoteProblem | undefined {
+  const quote = isSql ? "'" : '"';
   const cells: Cell[] = [];
   for (let start = 0, end = 0; start <= row.length; start = end + 1) {
-    if (row[start] !== '"') {
+    if (row[start] !== quote) {
       end = row.indexOf(delimiter, start);
       if (end < 0) end = row.length;
       const text = row.slice(start, end);
-      cells.push(text === '' || text === nullText ? null : text);
+      if (isSql && !BARE_LITERAL.test(text))
+        return { quote: ENCODED_LITERAL.test(text) ? 'encoded' : 'misplaced', column: cells.length };
+      cells.push(text === (isSql ? 'NULL' : '') || text === nullText ? null : text);
       continue;
     }
     let cell = '';
-    for (end = row.indexOf('"', ++start) + 1; end > 0 && row[end] === '"'; end = row.indexOf('"', start) + 1) {
+    for (end = row.indexOf(quote, ++start) + 1; end > 0 && row[end] === quote; end = row.indexOf(quote, start) + 1) {
       cell += row.slice(start, end);
       start = end + 1;
     }
     if (end === 0) return { quote: 'open', column: cells.length };
-    if (end < row.length && row[end] !== delimiter) return undefined;
+    if (end < row.length && row[end] !== delimiter)
+      return isSql ? { quote: 'misplaced', column: cells.length } : undefined;
     cells.push(cell + row.slice(start, end - 1));
   }
   return cells;

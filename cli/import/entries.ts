@@ -88,14 +88,14 @@ async function* blocksIn(
   let last: RowReader | undefined;
   let failure: Block['failure'];
   try {
-    for await (const [reader, lines] of withReader(textLinesOf(input.chunks, options.encoding), options, omissions)) {
+    for await (const [reader, lines] of withReader(textLinesOf(input.chunks, options), options, omissions)) {
       if (!lines.isTerminated && !(await input.isFinished(lines.firstLine, reader.hidesTruncation)))
         return omissions.count('unfinishedLines');
       const entries: Entry[] = [];
       for (const text of lines.texts) {
         position.characters += text.length + 1;
         try {
-          const entry = reader.read(text, ++position.line);
+          const entry = reader.read(text, ++position.line, lines.isTerminated);
           if (entry === undefined) continue;
           const selected = failure === undefined && select(entry);
           if (selected) entries.push(selected);

@@ -10,7 +10,10 @@ import { DECIMAL_MARKS } from './values.js';
 export function addInputOptions(command: Command): Command {
   return command
     .option('--map <field=template>', "fill a field from columns, as in 'namespace=/orders/{id}'; repeatable", collect)
-    .option('--format <format>', 'jsonl, csv, tsv, unquoted, or postgres for the text of COPY (default: detected)')
+    .option(
+      '--format <format>',
+      "jsonl, csv, tsv, unquoted, postgres for the text of COPY, or sqlite3's quote or ascii (default: detected)",
+    )
     .option('--delimiter <character>', 'character between cells, or tab (default: detected)')
     .option('--columns <names>', 'comma-separated column names, for a table without a header')
     .option('--encoding <name>', 'encoding of a file without a byte order mark, such as windows-1252 (default: utf-8)')

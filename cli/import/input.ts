@@ -4,7 +4,7 @@ import type { MapRule } from './map-rules.js';
 import type { TimeOptions } from './times.js';
 import type { DecimalMark } from './values.js';
 
-export const FORMATS = ['jsonl', 'csv', 'tsv', 'postgres', 'unquoted'] as const;
+export const FORMATS = ['jsonl', 'csv', 'tsv', 'postgres', 'unquoted', 'quote', 'ascii'] as const;
 
 /** The flags that specify how to read the input. */
 export interface InputOptions extends TimeOptions {
@@ -36,7 +36,7 @@ export interface RowReader {
   /** Whether a row that was cut off can look complete. */
   readonly hidesTruncation: boolean;
   /** Returns undefined if the line completes no row. */
-  read(text: string, line: number): Entry | undefined;
+  read(text: string, line: number, isTerminated: boolean): Entry | undefined;
   /** Throws if the input ends inside a row. */
   end?(): void;
 }

@@ -1,9 +1,9 @@
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
-import { excerpt, givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
+import { givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
 import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } from '../../src/wire/index.js';
 import { checkJsonLine } from '../events/lines.js';
-import type { Ambiguity } from './ambiguities.js';
-import { type Backslashes, backslashesIn, unescaped } from './backslashes.js';
+import { type Ambiguity, shown } from './ambiguities.js';
+import { type Backslashes, backslashesIn, suggestsEscapes, unescaped } from './backslashes.js';
 import { cellsOf } from './csv-cells.js';
 import type { Entry, ReadOptions, RowReader } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
@@ -77,14 +77,17 @@ export class JsonReader implements RowReader {
 
   private compareEscapes(json: string, line: number): void {
     if (this.backslashes !== 'unknown' || !json.includes('\\') || !isJson(json)) return;
+    // With an escaped quote, the meaning of the backslashes would be known.
+    const strings = json.match(/"[^"]*"/g)?.filter((text) => text.includes('\\')) ?? [];
     this.escapes.differ(() => {
-      const written = json.match(/"[^"\\]*(?:\\.[^"\\]*)*"/g)?.find((text) => text.includes('\\')) ?? json;
+      const [written = json] = strings;
       const [literal, escaped] = [written, unescaped(written)].map((text) =>
-        excerpt(isJson(text) ? JSON.parse(text) : text),
+        shown(isJson(text) ? JSON.parse(text) : text),
       );
       return `line ${line}: has ${literal} with --format jsonl, or ${escaped} with --format postgres`;
     });
-    this.escapes.support(this.options.isPlain ? 'weak' : 'strong');
+    if (strings.some((text) => suggestsEscapes(unescaped(text.slice(1, -1)))))
+      this.escapes.support(this.options.isPlain ? 'weak' : 'strong');
   }
 
   private jsonOf(written: string): string {

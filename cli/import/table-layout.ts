@@ -4,10 +4,15 @@ import { type Backslashes, backslashesIn, postgresCells } from './backslashes.js
 import { type Cell, CsvRows, cellsOf, type Dialect } from './csv-cells.js';
 import type { InputOptions } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
-import { withoutReturn } from './text-lines.js';
+import { ASCII_SEPARATORS, withoutReturn } from './text-lines.js';
 
 /** The header must be among this many lines. */
 export const HEADER_LINES = 50;
+
+/** In the order of preference. */
+export const DELIMITERS = ',\t;|';
+
+const FIXED_DELIMITERS: Readonly<Record<string, string>> = { tsv: '\t', ascii: ASCII_SEPARATORS.cell };
 
 export const SEPARATOR_LINE = /^"?sep=(.)"?[,;\s]*$/i;
 
@@ -37,19 +42,21 @@ export function headerOf(lines: readonly string[], options: InputOptions): Heade
   const { columns } = options;
   if (columns !== undefined) {
     const width = columns.length;
+    const isSql = options.format === 'quote';
     const fits = (each: Candidate): boolean =>
       each.width === width ||
       (options.format !== 'csv' &&
+        !each.isSql &&
         each.line === each.lastLine &&
         postgresCells(each.text, each.delimiter).length === width);
     const fitting = candidates.filter(fits).filter((each, _, [first]) => each.line === first?.line);
     const first = fitting.find((each) => each.width === width) ?? fitting[0];
     const { delimiter = options.delimiter ?? '\t', text = '', hasReturn = false } = first ?? {};
     // PostgreSQL escapes the tabs in a value, so any others are delimiters.
-    const isCertain = width === 1 || (options.format === 'postgres' && delimiter === '\t');
+    const isCertain = width === 1 || isSql || (options.format === 'postgres' && delimiter === '\t');
     const otherDelimiters = isCertain ? [] : fitting.flatMap((each) => (each === first ? [] : each.delimiter));
     const isOpen = candidates.some((each) => each.isOpen && each.line === candidates[0]?.line);
-    const layout = { delimiter, otherDelimiters, isPadded: false, text, hasReturn, isOpen };
+    const layout = { delimiter, otherDelimiters, isPadded: false, isSql, text, hasReturn, isOpen };
     return { columns, width, line: 0, lastLine: 0, missing: missingIn(columns), ...layout };
   }
   let best: Header | undefined;
@@ -79,8 +86,9 @@ type Candidate = Omit<Header, 'missing' | 'otherDelimiters'>;
 
 function candidatesIn(lines: readonly string[], { format, delimiter }: InputOptions): Candidate[] {
   const declared = SEPARATOR_LINE.exec(lines[0] ?? '')?.[1];
-  const usual = format === 'postgres' || format === 'unquoted' ? '\t|,;' : ',\t;|';
-  const delimiters = delimiter ?? declared ?? (format === 'tsv' ? '\t' : usual);
+  const usual = format === 'postgres' || format === 'unquoted' ? '\t|,;' : DELIMITERS;
+  const only = format && FIXED_DELIMITERS[format];
+  const delimiters = delimiter ?? declared ?? only ?? usual;
   return lines
     .flatMap((_, at) =>
       [...(at === 0 && declared ? '' : delimiters)].map((each) => candidateAt(lines, at, each, format)),
@@ -96,19 +104,27 @@ function candidateAt(
 ): Candidate {
   const first = lines[at] ?? '';
   const parts = format === 'postgres' ? postgresCells(first, delimiter) : first.split(delimiter);
-  const isPadded = delimiter !== '\t' && parts.length > 1 && parts.slice(1).every((part) => part.startsWith(' '));
-  const rows = new CsvRows({ delimiter, isPadded });
+  const isSql = format === 'quote';
+  const hasQuotes = format !== 'postgres' && format !== 'unquoted' && format !== 'ascii';
+  const isPadded =
+    !isSql && delimiter !== '\t' && parts.length > 1 && parts.slice(1).every((part) => part.startsWith(' '));
+  const rows = new CsvRows({ delimiter, isPadded, isSql });
   const line = at + 1;
   let found: { text: string; cells: readonly Cell[]; lastLine: number } = { text: first, cells: parts, lastLine: line };
-  for (let next = at; next < lines.length && format !== 'postgres' && format !== 'unquoted'; next++) {
+  for (let next = at; next < lines.length && hasQuotes; next++) {
     const row = rows.add(lines[next] ?? '', next + 1);
     if (row === undefined) continue;
     if (Array.isArray(row.cells)) found = { text: row.text, cells: row.cells, lastLine: next + 1 };
+    else if (isSql && row.cells.quote === 'misplaced') found.cells = [first];
     break;
   }
   const { text, cells, lastLine } = found;
-  const written = { text: withoutReturn(text), hasReturn: text.endsWith('\r'), isOpen: rows.isOpen };
-  return { delimiter, isPadded, columns: namesOf(cells), width: cells.length, line, lastLine, ...written };
+  const written = {
+    text: withoutReturn(text),
+    hasReturn: format !== 'ascii' && text.endsWith('\r'),
+    isOpen: rows.isOpen,
+  };
+  return { delimiter, isPadded, isSql, columns: namesOf(cells), width: cells.length, line, lastLine, ...written };
 }
 
 export function namesOf(cells: readonly Cell[]): string[] {
@@ -124,7 +140,9 @@ export function placeOf({ columns }: Header, line: number, column: number): stri
 export function headerError({ line, missing, columns }: Header): FlotillaError {
   const problem = missingColumnsText(missing, columns);
   if (line === 0) return invalidArgument(`--columns ${problem}`);
-  return invalidArgument(`line ${line}: the header ${problem} (if there is no header, use --columns)`);
+  const isSql = columns.every((name) => /^'.*'$/.test(name));
+  const advice = isSql ? 'for sqlite3 -quote, add --format quote' : 'if there is no header, use --columns';
+  return invalidArgument(`line ${line}: the header ${problem} (${advice})`);
 }
 
 /** Distinguishes PostgreSQL's text format from TSV. */

@@ -5,6 +5,7 @@ import { type Cell, CsvRows, cellsOf, type Row } from './csv-cells.js';
 import type { Entry, ReadOptions, RowReader } from './input.js';
 import type { Omissions } from './omissions.js';
 import { RowMapping } from './row-mapping.js';
+import { SqlLiterals } from './sql-literals.js';
 import { type Header, namesOf, placeOf, SEPARATOR_LINE } from './table-layout.js';
 import { TableReadings } from './table-readings.js';
 import { withoutReturn } from './text-lines.js';
@@ -15,7 +16,12 @@ const FOOTER = /^(?:\(\d+ rows?\)|COPY \d+|\\\.)$/;
 const QUOTE_PROBLEMS = {
   open: 'the quote that starts this cell is never closed',
   misplaced: 'has text after its closing quote; double each inner quote',
+  encoded: 'is a blob or encoded text; select it as text, and export CSV',
 };
+
+const MIXED_LINE_ENDS =
+  'lacks the carriage return that was dropped from the end of the first row. If that was part of a value, ' +
+  'export with a header and use --format unquoted; otherwise add --format csv';
 
 /** Reads CSV, TSV and PostgreSQL's text format. */
 export class TableReader implements RowReader {
@@ -25,6 +31,7 @@ export class TableReader implements RowReader {
   private readonly omissions: Omissions;
   private readonly mapping: RowMapping;
   private readonly readings: TableReadings;
+  private readonly literals: SqlLiterals;
   private readonly rows: CsvRows;
   private quotesAll: boolean | undefined;
 
@@ -33,17 +40,19 @@ export class TableReader implements RowReader {
     this.options = options;
     this.omissions = omissions;
     this.mapping = new RowMapping(header, options, omissions);
+    this.literals = new SqlLiterals(this.mapping.used, options);
     this.readings = new TableReadings(header, backslashes, this.mapping.used, options);
     this.rows = new CsvRows(header);
   }
 
-  read(text: string, line: number): Entry | undefined {
+  read(text: string, line: number, isTerminated: boolean): Entry | undefined {
     const { header, readings, rows, options } = this;
     if (line === 1 && SEPARATOR_LINE.test(text)) return undefined;
     if (line <= header.lastLine) {
       if (line < header.line && /[^\s,;|"]/.test(text)) this.omissions.count('otherLines');
       return undefined;
     }
+    if (line >= (options.fromLine ?? 0)) this.literals.compare(text, line);
     if (!rows.isOpen) readings.recognize(text, line);
     const row = readings.syntax === 'csv' ? rows.add(text, line) : { text, line, cells: readings.split(text) ?? [] };
     if (row === undefined) return undefined;
@@ -54,6 +63,8 @@ export class TableReader implements RowReader {
     if (cells.every(isBlank)) return undefined;
     if (cells.length !== header.columns.length) this.checkWidth(row, cells);
     readings.compare(row, cells);
+    if (isTerminated && !text.endsWith('\r') && readings.mayDropReturn)
+      this.omissions.warnOnce('line ends', `line ${line}: ${MIXED_LINE_ENDS}`);
     if (options.format === undefined && readings.syntax === 'csv' && options.nullText !== POSTGRES_NULL)
       for (const column of this.mapping.used)
         if (cells[column] === POSTGRES_NULL)
@@ -68,7 +79,9 @@ export class TableReader implements RowReader {
 
   private checkedCells(row: Row): Cell[] {
     const { cells } = row;
-    return Array.isArray(cells) ? cells : this.refuse(row, cells.column, QUOTE_PROBLEMS[cells.quote]);
+    if (Array.isArray(cells)) return cells;
+    const isInvalidSql = this.header.isSql && cells.quote === 'misplaced';
+    return this.refuse(row, cells.column, isInvalidSql ? 'is not an SQL literal' : QUOTE_PROBLEMS[cells.quote]);
   }
 
   /** PostgreSQL quotes the marker of --null if it is text. A program that quotes every cell also quotes NULL. */
@@ -76,6 +89,9 @@ export class TableReader implements RowReader {
     const { header, readings } = this;
     const { nullText, quotedNull, ambiguities } = this.options;
     if (nullText === undefined || readings.syntax === 'postgres') return written;
+    // SQL quotes all text, so a marker can only be quoted. Its own NULL never is.
+    if (header.isSql && (nullText === 'NULL' || quotedNull === 'text')) return written;
+    if (header.isSql) return written.map((cell) => (cell === nullText ? null : cell));
     const texts = readings.syntax === 'csv' ? written : withoutReturn(row.text).split(header.delimiter);
     const empty = readings.nullable.find((at) => written[at] === null && !texts[at]);
     if (empty !== undefined && nullText !== '' && !written.every(isBlank)) {

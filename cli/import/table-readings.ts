@@ -1,7 +1,13 @@
 /** Compares each row of a table with what other formats and delimiters would make of it. */
-import { excerpt } from '../../src/event/index.js';
-import type { Ambiguity } from './ambiguities.js';
-import { type Backslashes, backslashesIn, POSTGRES_NULL, postgresCells, unescaped } from './backslashes.js';
+import { type Ambiguity, shown } from './ambiguities.js';
+import {
+  type Backslashes,
+  backslashesIn,
+  POSTGRES_NULL,
+  postgresCells,
+  suggestsEscapes,
+  unescaped,
+} from './backslashes.js';
 import { type Cell, cellsOf, type Row } from './csv-cells.js';
 import type { ReadOptions } from './input.js';
 import { findColumn, placeholdersOf, resolvedRules } from './map-rules.js';
@@ -60,8 +66,15 @@ export class TableReadings {
 
   /** The default reading. */
   get syntax(): Syntax {
-    if (this.options.format === 'unquoted') return 'unquoted';
+    if (this.options.format === 'unquoted' || this.options.format === 'ascii') return 'unquoted';
     return this.backslashes === 'escapes' ? 'postgres' : 'csv';
+  }
+
+  /** Whether the carriage return that ends the first row of a file without a header may belong to a mapped value. */
+  get mayDropReturn(): boolean {
+    const { line, hasReturn, columns } = this.header;
+    if (line > 0 || !hasReturn || !this.used.includes(columns.length - 1)) return false;
+    return this.syntax === 'unquoted' || this.rivals.some(({ syntax }) => syntax === 'unquoted');
   }
 
   /** Call it with the first line of each row. With tabs, PostgreSQL's NULL or escaped JSON changes the default. */
@@ -169,7 +182,7 @@ export class TableReadings {
   private weigh(rival: Rival, row: Row, lines: readonly string[], cells: readonly Cell[], differs: boolean): void {
     const { syntax, delimiter, ambiguity } = rival;
     const { text, line } = row;
-    const { isOrdinary, header, seenEscapes } = this;
+    const { isOrdinary, header } = this;
     // With CRLF, empty cells and doubled quotes are those of a spreadsheet.
     const isSpreadsheet = header.hasReturn && (!text.includes('"') || /[^"\t|]""/.test(text));
     if (differs && !isOrdinary && !isSpreadsheet) ambiguity.support('weak');
@@ -184,15 +197,25 @@ export class TableReadings {
       ambiguity.support(quoteEvidence, `line ${line + 1} looks like a row, but is inside quotes`);
     if (this.outsideQuotes(row).includes('"'))
       ambiguity.support(quoteEvidence, `line ${line} has a quote that CSV would have doubled`);
+    if (differs && syntax === 'unquoted' && !header.hasReturn && text.endsWith('\r'))
+      ambiguity.support('weak', `line ${line} ends with a carriage return, unlike the first line`);
     if (syntax !== 'postgres') return;
     // Tabs without a header are the default of \copy.
     if (differs && this.hasTabs && header.line === 0 && text.includes('"')) ambiguity.support('strong');
-    if (!text.includes('\\')) return;
+    if (text.includes('\\')) this.weighBackslashes(ambiguity, row, cells);
+  }
+
+  private weighBackslashes(ambiguity: Ambiguity, row: Row, cells: readonly Cell[]): void {
+    const { isOrdinary, hasTabs, header, seenEscapes } = this;
+    const { line } = row;
+    const values = isOrdinary ? this.outsideQuotes(row).split(header.delimiter) : cells;
+    const suspects = values.map((value) => (value && (hasTabs || suggestsEscapes(value)) ? value : ''));
     // Two backslashes at the start of a cell are a network path.
-    seenEscapes.backslash ||= cells.some((cell) => cell?.includes('\\\\', 1));
-    seenEscapes.control ||= /\\[nrt]/.test(text.replaceAll('\\\\', ''));
-    const isMapped = this.used.some((at) => cells[at]?.includes('\\'));
-    const isStrong = (isMapped && this.hasTabs) || (seenEscapes.backslash && seenEscapes.control);
+    seenEscapes.backslash ||= suspects.some((value) => value.includes('\\\\', 1));
+    seenEscapes.control ||= suspects.some((value) => /\\[nrt]/.test(value.replaceAll('\\\\', '')));
+    const isMapped = this.used.some((at) => cells[at] !== null && suspects[at]?.includes('\\'));
+    const isSpreadsheet = isOrdinary && header.hasReturn;
+    const isStrong = (isMapped && hasTabs) || (seenEscapes.backslash && seenEscapes.control && !isSpreadsheet);
     if (isStrong || isMapped || cells.includes(POSTGRES_NULL))
       ambiguity.support(isStrong ? 'strong' : 'weak', `line ${line} has a backslash that may be an escape`);
   }
@@ -214,9 +237,4 @@ export class TableReadings {
 
 function delimiterFlag(delimiter: string): string {
   return `--delimiter ${delimiter === '\t' ? 'tab' : `'${delimiter}'`}`;
-}
-
-function shown(cell: Cell | undefined): string {
-  if (cell === undefined) return 'part of a longer row';
-  return cell === null ? 'NULL' : excerpt(cell);
 }

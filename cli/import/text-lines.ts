@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
 import { asUtf8, hasByteOrderMark } from '../../src/wire/text/index.js';
 import { JSON_LINE_BYTES } from '../events/lines.js';
+import type { InputOptions } from './input.js';
 
 /** Consecutive lines. The CR of a CRLF is kept, because it is data inside a quoted cell. */
 export interface Lines {
@@ -14,6 +15,8 @@ export interface Lines {
 /** Small enough that the rows of a block are freed by the cheap, young garbage collection. */
 const BLOCK_BYTES = 64 * 1024;
 
+export const ASCII_SEPARATORS = { cell: '\x1f', row: '\x1e' };
+
 const NOT_TEXT = [
   ['PK\x03\x04', 'a workbook or a ZIP archive; save the sheet as CSV'],
   ['\xd0\xcf\x11\xe0', 'a workbook; save the sheet as CSV'],
@@ -22,15 +25,18 @@ const NOT_TEXT = [
 ] as const;
 
 /** Decodes the input in blocks of lines. If a line cannot be decoded, the earlier ones are yielded first. */
-export async function* textLinesOf(chunks: AsyncIterable<Uint8Array>, encoding?: string): AsyncGenerator<Lines> {
+export async function* textLinesOf(
+  chunks: AsyncIterable<Uint8Array>,
+  { encoding, format }: InputOptions,
+): AsyncGenerator<Lines> {
   let parts: Buffer[] = [];
   let partBytes = 0;
   let firstLine = 1;
-  let lineBreak: string | undefined;
+  let lineBreak = format === 'ascii' ? ASCII_SEPARATORS.row : undefined;
   for await (const chunk of asUtf8(encoding === undefined ? chunks : converted(chunks, encoding), 'input')) {
     for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
       const block = Buffer.from(chunk.buffer, chunk.byteOffset + at, Math.min(BLOCK_BYTES, chunk.length - at));
-      lineBreak ??= lineBreakOf(block.toString('latin1'));
+      lineBreak ??= lineBreakOf(block.toString('latin1'), format);
       const end = block.lastIndexOf(lineBreak);
       if (end >= 0) {
         firstLine += yield* decoded(Buffer.concat([...parts, block.subarray(0, end)]), lineBreak, firstLine, true);
@@ -42,12 +48,16 @@ export async function* textLinesOf(chunks: AsyncIterable<Uint8Array>, encoding?:
         throw new FlotillaError('MESSAGE_TOO_LARGE', `line ${firstLine} is longer than ${JSON_LINE_BYTES} bytes`);
     }
   }
-  if (partBytes > 0) yield* decoded(Buffer.concat(parts), '\n', firstLine, false);
+  if (partBytes > 0)
+    yield* decoded(Buffer.concat(parts), format === 'ascii' ? ASCII_SEPARATORS.row : '\n', firstLine, false);
 }
 
 /** Excel's "CSV (Macintosh)" ends lines with CR alone. In JSON, that is only white space. */
-function lineBreakOf(start: string): string {
+function lineBreakOf(start: string, format: InputOptions['format']): string {
   for (const [mark, what] of NOT_TEXT) if (start.startsWith(mark)) throw invalidArgument(`the input is ${what}`);
+  const { cell, row } = ASCII_SEPARATORS;
+  if (format === undefined && start.split(/[,;|\t\r\n"]/, 1)[0]?.includes(cell) && start.includes(row))
+    throw invalidArgument('the input has the separators of sqlite3 -ascii; add --format ascii, or else --format csv');
   if (/^\s*\{/.test(start)) return /^[^\r\n]*\}\r\{/.test(start) ? '\r' : '\n';
   // A value in the first row can contain either character.
   const outside = start.replace(/(?<=^|[,;|\t\r\n])"[^"]*(?:""[^"]*)*"?/g, '""');

@@ -58,7 +58,7 @@ test("PostgreSQL's escapes are noticed with any delimiter", async () => {
     const content = 'id|note\n1|two\\nlines\n2|C:\\\\new\n'.replaceAll('|', delimiter);
     const { notes, error } = await read(content);
     assert.deepEqual(notes, []);
-    assert.match(error, /line 2.*"two\\nlines" with --format postgres/);
+    assert.match(error, /line 2.*"two\\nlines" with --format csv, or "two<LF>lines" with --format postgres/);
     const all = await notesOf(`${content}3${delimiter}a\\${delimiter}b\n`, MAP, { format: 'postgres' });
     assert.deepEqual(all, ['two\nlines', 'C:\\new', `a${delimiter}b`]);
   }
@@ -127,6 +127,56 @@ test('ordinary CSV causes no warning', async () => {
   assert.deepEqual(await notesOf('id,note\n1,"a"\n2,\n3,""\n4,"b\nc, d"\n'), ['a', null, '', 'b\nc, d']);
   assert.deepEqual(await notesOf('id,note\n1,1.234\n', NUMBERS), [1.234]);
   assert.deepEqual(await notesOf('id\tnote\r\n1\t\r\n2\t"5"" disk"\r\n'), [null, '5" disk']);
+});
+
+test('paths, word boundaries and quoted backslashes in CSV and JSON cause no warning', async () => {
+  const notes = ['C:\\new', '\\\\nas\\temp\\report.txt', 'saved to D:\\temp', '\\bword\\b'];
+  const rows = notes.map((note) => `1,${note}\n`).join('');
+  assert.deepEqual(await notesOf(`id,note\n${rows}2,"[""a\\\\\\\\b\\\\n""]"\n3,"a\\\\d\\n"\n`), [
+    ...notes,
+    '["a\\\\\\\\b\\\\n"]',
+    'a\\\\d\\n',
+  ]);
+  assert.deepEqual(await notesOf(notes.map((note) => `${JSON.stringify({ id: 1, note })}\n`).join('')), notes);
+  // They do not outweigh the evidence of other rows.
+  assert.match((await read(`id,note\n${rows}2,two\\nlines\n3,C:\\\\new\n`)).error, /line 2.*--format postgres/);
+  for (const note of ['Q:\\nWhy', 'plan B:\\nwait', 'C:\\\\new'])
+    assert.match(String((await read(`id,note\n1,${note}\n`)).warnings), /--format postgres/);
+});
+
+test("backslashes do not stop a spreadsheet's CSV", async () => {
+  const { notes, error } = await read('id;note\r\n1;a\\\\d\\n\r\n');
+  assert.deepEqual([notes, error], [['a\\\\d\\n'], '']);
+});
+
+test('SQL literals stop the import, unless another row is plain CSV', async () => {
+  const rows = "1,'it''s'\n2,NULL\n3,'NULL'\n4,'a,\n\"b'\n5,''\n";
+  for (const [content, options] of [
+    [rows, { columns }],
+    [`'id','note'\n${rows}`, {}],
+  ] as const) {
+    const { notes, error } = await read(content, MAP, options);
+    assert.deepEqual(notes, []);
+    assert.match(error, /--format quote/);
+    const all = await notesOf(content, MAP, { format: 'quote', ...options });
+    assert.deepEqual(all, ["it's", null, 'NULL', 'a,\n"b', '']);
+  }
+  assert.match((await read("1,X'00'\n", MAP, { columns, format: 'quote' })).error, /line 1, column 2.*as text/);
+  assert.deepEqual(await notesOf("1,'a'\n2,b\n", MAP, { columns }), ["'a'", 'b']);
+  assert.deepEqual(await notesOf("1,'tis\n2,b\n", MAP, { columns }), ["'tis", 'b']);
+  assert.deepEqual(await notesOf("id,note\n1,'a'\n"), ["'a'"]);
+  const far = await outcomeOf(["1,'tis\n", '2,b\n'.repeat(LIMITS.importLookAheadEvents), "3,c\n4,dogs'\n"], MAP, {
+    columns,
+  });
+  assert.deepEqual([far.error, far.warnings], ['', []]);
+});
+
+test('a carriage return at the end of only some lines is reported', async () => {
+  const content = 'id,note\n1,end\r\n2,b\n';
+  assert.match(String((await read(content)).warnings), /line 2.*--format unquoted/);
+  assert.deepEqual(await notesOf(content, MAP, { format: 'unquoted' }), ['end\r', 'b']);
+  assert.match(String((await read('1,end\r\n2,b\n', MAP, { columns })).warnings), /line 2.*carriage return/);
+  assert.deepEqual(await notesOf('1,a\r\n2,b', MAP, { columns }), ['a', 'b']);
 });
 
 test('a heading can contain a line break', async () => {

@@ -20,16 +20,18 @@ interface Form {
   readonly isOrdinary?: boolean;
   /** Not CSV, but with its delimiter. */
   readonly mimicsCsv?: boolean;
+  readonly isUnquoted?: boolean;
 }
 
 const MAP = ['namespace=/x/{id}', 'data.note={note}'];
 const END = '=== end ===';
 const SELECT = 'select id, note from notes order by id';
 const DELIMITERS = [',', '\t', '|', ';'];
+const PATHS = ['C:\\new', 'C:\\Users', '\\\\nas\\temp'];
 const AWKWARD = [
   ...['plain', '', ' ', ' padded ', 'é😀', 'NA', 'NULL', '12,50', 'a;b', 'a|b', 'a\tb', "it's", '(2 rows)'],
   ...['"Quoted"', '"Best in town', 'size 12"', '"', '""', 'say "hi" twice', 'two\nlines', 'a\r\nb', 'end\r', '\n'],
-  ...['C:\\new', 'C:\\Users', '\\\\nas\\temp', '\\', '\\N', '\\.', '{"a":"b\\"c\\n"}', '["a","b"]'],
+  ...[...PATHS, '\\', '\\N', '\\.', '{"a":"b\\"c\\n"}', '["a","b"]'],
 ];
 
 const SEED = Number(process.env['EXPORT_SEED'] ?? scaled(1, Date.now() % 2 ** 31));
@@ -38,6 +40,8 @@ const notes = fc.array(fc.constantFrom(...AWKWARD), { minLength: 1, maxLength: 2
 const TABLES: Note[][] = [
   [null, ...AWKWARD],
   ['"Best in town', 'fine', 'size 12"'],
+  ['end\r', 'plain'],
+  ['plain', 'end\r'],
   ...AWKWARD.map((note) => [note]),
   ...fc.sample(fc.array(fc.option(notes), { minLength: 1, maxLength: 5 }), { seed: SEED, numRuns: scaled(60, 1000) }),
 ];
@@ -53,13 +57,13 @@ function delimited(formsOf: (delimiter: string, header: 'on' | 'off') => Form[])
   ]);
 }
 
-function unquoted(delimiter: string, header: string): Omit<Form, 'command'> {
+function unquoted(delimiter: string): Omit<Form, 'command'> {
   const mimicsCsv = ',;'.includes(delimiter);
-  // A final CR is also how Windows ends a line.
-  const lost = mimicsCsv || header === 'off' ? /^$|\n|\r$/ : /^$|\n/;
-  const loses = (note: Note): boolean => note !== null && (lost.test(note) || note.includes(delimiter));
-  return { loses, mimicsCsv };
+  const loses = (note: Note): boolean => note !== null && (/^$|\n/.test(note) || note.includes(delimiter));
+  return { loses, mimicsCsv, isUnquoted: true };
 }
+
+const isEmpty = (note: Note): boolean => note === '';
 
 const JSON_ROWS = 'select row_to_json(notes) from notes order by id';
 const POSTGRES: Form[] = [
@@ -68,7 +72,6 @@ const POSTGRES: Form[] = [
       `\\copy (${SELECT}) to stdout (delimiter '${delimiter}', header ${header}${more})`;
     const print = (more: string): string => `${SELECT} \\g (tuples_only=${header === 'off'} ${more}='${delimiter}')`;
     const isOrdinary = ',;'.includes(delimiter);
-    const isEmpty = (note: Note): boolean => note === '';
     return [
       { command: copy(''), mimicsCsv: isOrdinary },
       { command: copy(', format csv'), isOrdinary },
@@ -76,7 +79,7 @@ const POSTGRES: Form[] = [
       // An empty cell stays NULL with --null.
       { command: copy(", format csv, null 'NA'"), options: { nullText: 'NA' }, loses: isEmpty },
       { command: print('format=csv csv_fieldsep'), isOrdinary, loses: isEmpty },
-      { command: print('format=unaligned fieldsep'), ...unquoted(delimiter, header) },
+      { command: print('format=unaligned fieldsep'), ...unquoted(delimiter) },
     ];
   }),
   ...['', '(header)', 'csv', 'csv header'].map((form) => ({ command: `\\copy (${JSON_ROWS}) to stdout ${form}` })),
@@ -91,9 +94,12 @@ const SQLITE: Form[] = [
     const print = (mode: string): string => `.mode ${mode}\n.separator "${delimiter}"\n.headers ${header}\n${SELECT};`;
     return [
       { command: print('csv'), isOrdinary: ',;'.includes(delimiter) },
-      { command: print('list'), ...unquoted(delimiter, header) },
+      { command: print('list'), ...unquoted(delimiter) },
+      { command: print('quote') },
     ];
   }),
+  { command: `.mode ascii\n.headers on\n${SELECT};`, loses: isEmpty },
+  { command: `.mode ascii\n.headers off\n${SELECT};`, loses: isEmpty, options: { columns: ['id', 'note'] } },
   { command: `.mode json\n${SELECT};`, isOrdinary: true },
   {
     command: ".mode list\n.headers off\nselect json_object('id', id, 'note', note) from notes order by id;",
@@ -148,13 +154,18 @@ async function check(
   assert.equal(outputs.length, TABLES.length * forms.length + 1);
   const failures: string[] = [];
   for (const [position, table] of TABLES.entries())
-    for (const [at, { command, options = {}, loses, isOrdinary, mimicsCsv }] of forms.entries()) {
+    for (const [at, { command, options = {}, loses, isOrdinary, mimicsCsv, isUnquoted }] of forms.entries()) {
       if ((loses && table.some(loses)) || (mimicsCsv && isAlsoCsv(table))) continue;
       const content = String(outputs[position * forms.length + at]);
       const { notes, warnings, error } = await outcomeOf(content, MAP, options);
+      // Without a header, the first row defines the line end. If every row agrees, this is a file from Windows.
+      if (isUnquoted && options.columns && table[0]?.endsWith('\r')) {
+        if (!table.every((note) => note?.endsWith('\r'))) assert.notEqual(warnings + error, '', content);
+        continue;
+      }
       const isClean = isDeepStrictEqual([notes, warnings, error], [table, [], '']);
       // A backslash can make CSV or JSON identical to PostgreSQL's text format of other values.
-      const mustBeClean = isOrdinary && !table.some((note) => note?.includes('\\'));
+      const mustBeClean = isOrdinary && !table.some((note) => note?.includes('\\') && !PATHS.includes(note));
       if ((mustBeClean && !isClean) || !(await leadsTo(table, content, options)))
         failures.push(JSON.stringify({ command, content, notes, warnings, error }));
     }
