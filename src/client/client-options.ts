@@ -79,7 +79,9 @@ const checkClientOptions = optionsCheck<ClientOptions>(
 );
 
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
-export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
+export function contextOf(
+  options: ClientOptions,
+): Omit<ClientContext, 'closing' | 'pool' | 'aggregates' | 'onConnected'> {
   refuseMisplacedUrl(options);
   checkClientOptions(options);
   if (options.apiKey !== undefined && options.token !== undefined)

@@ -8,6 +8,7 @@ import type { CommandOptions, CommandTarget, Decide } from './aggregates/command
 import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
 import type { AggregateOptions, Evolve } from './aggregates/model.js';
 import type { AggregateScope } from './aggregates/scope.js';
+import { SharedAggregateState } from './aggregates/shared-state.js';
 import { discardSnapshots } from './aggregates/snapshots.js';
 import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
@@ -45,13 +46,14 @@ import { runImport } from './imports/run-import.js';
 import { verifyImport } from './imports/verify-import.js';
 import { listPage, type PageOptions } from './list-page.js';
 import type { Metadata } from './metadata.js';
+import { OutdatedReads } from './migration/outdated-reads.js';
 import { definitionsOf, type RecordedDefinition } from './migration/recorded-definitions.js';
 import { TagCoverage } from './migration/tag-coverage.js';
 import type { AppendOptions } from './produce/append-options.js';
-import { defaultsFrom, passingDefaults } from './produce/default-metadata.js';
-import type { EventInput } from './produce/event-input.js';
+import { defaultsFrom } from './produce/default-metadata.js';
+import { type EventInput, toNewEvent, toNewEvents } from './produce/event-input.js';
 import { findReceipt } from './produce/find-receipt.js';
-import { Producer } from './produce/producer.js';
+import { Producer, responsesTo } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
@@ -103,6 +105,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** The open producers. */
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
+  private readonly coverage: TagCoverage;
   private readonly members: MemberDiscovery;
 
   constructor(options: ClientOptions = {}) {
@@ -114,12 +117,15 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const pool = inherited?.pool ?? new ConnectionPool(context);
     pool.join(this.closing.signal);
     const onConnected = (address: string): void => this.members.connected(address);
-    this.context = Object.assign({}, context, {
+    const own = Object.assign({}, context, {
+      aggregates: new SharedAggregateState(context.aggregateCacheBytes),
       closing: this.closing.signal,
       workers: new RunningWorkers(),
       pool,
       onConnected,
     });
+    this.context = Object.assign(own, { tagReads: new OutdatedReads(own) });
+    this.coverage = new TagCoverage(this.context);
     this.members = new MemberDiscovery(this.context);
     this.access = new Access(this.context);
     this.publisher = new Publisher(this.context);
@@ -158,7 +164,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * const { id } = await client.produce({ namespace: '/orders/7', data: { total: 42 } });
    */
   produce(event: EventInput, options?: AppendOptions): Promise<Receipt> {
-    return this.producer.produce(event, passingDefaults(options, this.commandTarget.defaults));
+    return this.producer.submit(() => [toNewEvent(event, 'event')], options, this.commandTarget.defaults);
   }
 
   /**
@@ -167,7 +173,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * await client.append([{ namespace: '/users/ann' }], { expectNone: '/users/ann' });
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.producer.append(events, passingDefaults(options, this.commandTarget.defaults));
+    return this.producer.submit(() => toNewEvents(events), options, this.commandTarget.defaults);
   }
 
   /**
@@ -187,12 +193,12 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * await client.publish([{ namespace: '/typing/ann' }]);
    */
   publish(events: readonly EventInput[], options?: CallOptions): Promise<number> {
-    return this.publisher.publish(events, passingDefaults(options, this.commandTarget.defaults));
+    return this.publisher.publish(events, options, this.commandTarget.defaults);
   }
 
   /** Appends events with `event` as their parent. See {@link Producer.respond}. */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.producer.respond(event, events, passingDefaults(options, this.commandTarget.defaults));
+    return this.producer.submit(() => responsesTo(event, events), options, this.commandTarget.defaults);
   }
 
   /**
@@ -347,7 +353,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   typed<Schemas extends EventSchemas, IsStrict extends boolean = boolean>(
     events: EventDefinitions<Schemas, IsStrict>,
   ): TypedClient<Schemas, IsStrict> {
-    return new TypedClient(this, this.commandTarget, events);
+    return new TypedClient(this, this.commandTarget, this.coverage, events);
   }
 
   /**
@@ -493,7 +499,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     if (working !== undefined) await working;
     const stopping = stopProjections(this.context);
     if (stopping !== undefined) await stopping;
-    const checking = TagCoverage.finish(this.context);
+    const checking = this.coverage.finish();
     if (checking !== undefined) await checking;
     this.closing.abort();
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));

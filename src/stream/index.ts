@@ -1,7 +1,7 @@
 /** Implements a stream on top of a Raft group: appends, lookups, retention, consumer groups and scheduled delivery. */
 
-export { sampleTag } from './added-tags/tag-sample.js';
 export { LinkCollection } from './added-tags/link-collection.js';
+export { sampleTag } from './added-tags/tag-sample.js';
 export type { SaveOutcome } from './aggregate-snapshots.js';
 export type { BacklogStats } from './consumers/backlog.js';
 export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement } from './consumers/consumer.js';

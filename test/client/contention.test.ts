@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { Contender } from '../../src/client/aggregates/contention.js';
+import { SharedAggregateState } from '../../src/client/aggregates/shared-state.js';
 
 const COUNTER = [{ scope: { name: '/counter' } }];
 const CONFLICT = new FlotillaError('CONDITION_FAILED', 'the aggregate has changed');
@@ -29,7 +30,7 @@ async function inSimulatedTime<T>(context: TestContext, stepMs: number, work: ()
  */
 async function gapsMs(context: TestContext, commands: number, losses: number): Promise<number[]> {
   context.mock.method(Math, 'random', () => 1);
-  const client = { timeoutMs: 30_000, closing: new AbortController().signal };
+  const client = { timeoutMs: 30_000, closing: new AbortController().signal, aggregates: new SharedAggregateState() };
   const command = async (_: unknown, at: number) => {
     const contender = new Contender(client, COUNTER, undefined);
     for (let left = at === 0 ? losses : 0; left >= 0; left--) {
@@ -60,7 +61,11 @@ test('a long queue of commands leaves a gap for other clients after every 100', 
 test('a command that keeps losing slows down until its deadline, even if attempts take no time', async (context) => {
   const waitsMs: number[] = [];
   const losing = inSimulatedTime(context, 1, async () => {
-    const contender = new Contender({ timeoutMs: 1500, closing: new AbortController().signal }, COUNTER, undefined);
+    const contender = new Contender(
+      { timeoutMs: 1500, closing: new AbortController().signal, aggregates: new SharedAggregateState() },
+      COUNTER,
+      undefined,
+    );
     while (waitsMs.length < 100) {
       const lostMs = Date.now();
       await contender.lost(CONFLICT, COUNTER);

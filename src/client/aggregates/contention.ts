@@ -2,6 +2,7 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { ConditionTerms } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
+import type { Queue } from './shared-state.js';
 
 /**
  * How long one attempt may make the next queued command wait. The limit prevents a deadlock if the running `decide` is
@@ -40,25 +41,11 @@ const RESERVATION = { afterMs: 100, slackMs: 100, max: 4 };
 const REMEMBERED_MS = 1000;
 const REMEMBERED_MAX = 1024;
 
-type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing'>;
+type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing' | 'aggregates'>;
 
 interface Named {
   readonly scope: { readonly name: string };
 }
-
-/** One client's commands on a contended aggregate. */
-interface Queue {
-  /** Resolves when the last queued command has had its turn. */
-  last: Promise<unknown> | undefined;
-  window: number;
-  /** Wins since the last conflict or gap. */
-  wins: number;
-  /** A moving average of the time to read, decide and append. */
-  attemptMs: number;
-  expiry: NodeJS.Timeout | undefined;
-}
-
-const QUEUES = new WeakMap<ContenderContext, Map<string, Queue>>();
 
 /**
  * Paces the attempts of one command. After a conflict, a client's commands on that aggregate take turns, so that n
@@ -91,8 +78,8 @@ export class Contender {
 
   /** Waits until the first attempt is due, if an aggregate is contended. Rejects like {@link lost}. */
   begin(): Promise<void> | undefined {
-    const queues = QUEUES.get(this.context);
-    if (queues === undefined || queues.size === 0) return undefined;
+    const { queues } = this.context.aggregates;
+    if (queues.size === 0) return undefined;
     const names = namesOf(this.readers).filter((name) => queues.has(name));
     return names.length === 0 ? undefined : this.takeTurn(names);
   }
@@ -142,7 +129,7 @@ export class Contender {
     for (const queue of this.turn?.queues.values() ?? []) queue.wins++;
     // Commands that only read an aggregate do not conflict with each other, so they must not keep its queue alive.
     for (const name of this.turn?.queues.keys() ?? [])
-      if (!names.includes(name)) QUEUES.get(this.context)?.delete(name);
+      if (!names.includes(name)) this.context.aggregates.queues.delete(name);
     this.leave();
   }
 
@@ -156,8 +143,7 @@ export class Contender {
 
   /** Joins all queues at once, so that commands are in the same order in each and cannot deadlock. */
   private async takeTurn(names: readonly string[]): Promise<void> {
-    const all = QUEUES.get(this.context) ?? new Map<string, Queue>();
-    QUEUES.set(this.context, all);
+    const all = this.context.aggregates.queues;
     const queues = new Map(names.map((name) => [name, all.get(name) ?? newQueue()]));
     const previous = Promise.all([...queues.values()].map(({ last }) => last));
     const own = new Promise<void>((end) => {

@@ -1,5 +1,4 @@
 import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { Receipt } from '../produce/receipt.js';
 import {
   type Appended,
@@ -11,7 +10,7 @@ import {
   truncated,
   withAppended,
 } from './history.js';
-import { type CachedHistory, HistoryCache } from './history-cache.js';
+import type { CachedHistory, HistoryCache } from './history-cache.js';
 import type { HistoryReader, Reading } from './history-reader.js';
 
 /** An aggregate's state, and a value that changes whenever its events do. */
@@ -19,15 +18,6 @@ export interface Loaded<State> {
   readonly state: State;
   /** An opaque string for `expectPosition`. Between double quotes, it is a valid ETag. */
   readonly position: string;
-}
-
-const CACHES = new WeakMap<ClientContext, HistoryCache>();
-
-function cacheOf(context: ClientContext): HistoryCache | undefined {
-  if (!context.aggregateCacheBytes) return undefined;
-  const cache = CACHES.get(context) ?? new HistoryCache(context.aggregateCacheBytes);
-  CACHES.set(context, cache);
-  return cache;
 }
 
 function needsRead({ readsFirst, history }: CachedHistory): boolean {
@@ -57,7 +47,7 @@ export class AggregateLoad<State> {
   constructor(reader: HistoryReader<State>, signal: AbortSignal | undefined) {
     this.reader = reader;
     this.signal = signal;
-    this.cache = cacheOf(reader.context);
+    this.cache = reader.context.aggregates.cache;
   }
 
   get history(): History {

@@ -51,9 +51,6 @@ interface Sampled<State> extends Counted<State> {
   readonly samples: readonly Sample[];
 }
 
-/** The snapshot saves in flight per client. Stored here because aggregates are often created per command. */
-const SAVES = new WeakMap<ClientContext, { readonly running: Set<string>; pausedUntilMs: number }>();
-
 /** Decodes and saves the snapshots of one kind of state. Snapshots are a cache, so their failures only warn. */
 export class Snapshots<State> {
   readonly every: number;
@@ -115,8 +112,7 @@ export class Snapshots<State> {
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const { context } = this;
-    const saves = SAVES.get(context) ?? { running: new Set<string>(), pausedUntilMs: 0 };
-    SAVES.set(context, saves);
+    const { saves } = context.aggregates;
     const id = JSON.stringify([key, coverage.filter ?? coverage.globs]);
     const isBusy = saves.running.has(id) || saves.running.size >= LIMITS.aggregateSnapshotSaves;
     const bytes = isBusy || performance.now() < saves.pausedUntilMs ? undefined : this.encode(state);

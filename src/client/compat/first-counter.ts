@@ -10,8 +10,6 @@ import type { ClientContext } from '../connection/retry-state.js';
  */
 const CHECK_INTERVAL_MS = 1000;
 
-const lastCheckMs = new WeakMap<ClientContext, number>();
-
 export async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
   const request = { stream: context.stream };
   const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
@@ -24,13 +22,14 @@ export async function fetchFirstCounter(context: ClientContext, signal: AbortSig
 /** Returns 0 if the check is skipped or fails. */
 export async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
   const nowMs = performance.now();
-  if (nowMs - (lastCheckMs.get(context) ?? Number.NEGATIVE_INFINITY) < CHECK_INTERVAL_MS) return 0;
-  lastCheckMs.set(context, nowMs);
+  if (nowMs - context.aggregates.retentionCheckedMs < CHECK_INTERVAL_MS) return 0;
+  context.aggregates.retentionCheckedMs = nowMs;
   try {
     return await fetchFirstCounter(context, signal);
   } catch (error) {
     // This check only produces a warning, so its failure must not fail the load.
-    if (error instanceof FlotillaError && !error.retryable) lastCheckMs.set(context, Number.POSITIVE_INFINITY);
+    if (error instanceof FlotillaError && !error.retryable)
+      context.aggregates.retentionCheckedMs = Number.POSITIVE_INFINITY;
     return 0;
   }
 }

@@ -1,7 +1,9 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
+import type { SharedAggregateState } from '../aggregates/shared-state.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import type { RunningWorkers } from '../groups/running-workers.js';
+import type { TagReads } from '../read/tag-reads.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ConnectionPool } from './connection-pool.js';
@@ -35,6 +37,10 @@ export interface ClientContext {
   readonly closing: AbortSignal;
   /** @internal Running workers, which `close()` waits for. */
   readonly workers?: RunningWorkers;
+  /** @internal */
+  readonly aggregates: SharedAggregateState;
+  /** @internal */
+  readonly tagReads?: TagReads;
   readonly onConnected: (address: string) => void;
 }
 

@@ -11,9 +11,9 @@ import { whenActive } from '../connection/active-version.js';
 import type { DuplexCall, DuplexEvents } from '../connection/duplex-call.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { OutdatedReads } from '../migration/outdated-reads.js';
+import type { Metadata } from '../metadata.js';
 import { type AppendOptions, type AppendTerms, keyFeatureOf, termsOf } from '../produce/append-options.js';
-import { defaultsIn, ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
+import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
@@ -215,12 +215,16 @@ export class ConsumerSession {
     await this.requestOrThrow(answersFor([id], { $case: 'extend', value: true }));
   }
 
-  async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
+  async respond(
+    { id, event }: Delivered,
+    inputs: readonly EventInput[],
+    options?: AppendOptions,
+    defaults?: Metadata,
+  ): Promise<Receipt> {
     const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
     const sending = { stream: this.context.stream, cause: event, keepsEvents: options !== undefined };
-    const defaults = defaultsIn(options);
     const terms = ignoringDefaults(termsOf(options), events, defaults);
-    if (options?.after !== undefined) OutdatedReads.add(this.context, options.expectNone);
+    if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
     return await traceSend(sending, withDefaults(events, defaults), (traced) => this.sendResponse(id, traced, terms));
   }
 

@@ -3,7 +3,6 @@ import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connec
 import type { Metadata } from '../metadata.js';
 import { type OptionsCheck, optionsCheck } from '../option-check.js';
 import { type AppendOptions, checkAppendOptions } from '../produce/append-options.js';
-import { passingDefaults } from '../produce/default-metadata.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
@@ -39,7 +38,7 @@ export interface DeliveryActions {
   acknowledge(): Promise<void>;
   refuse(refusal: Nack): Promise<void>;
   extend(): Promise<void>;
-  respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
+  respond(events: readonly EventInput[], options?: AppendOptions, defaults?: Metadata): Promise<Receipt>;
 }
 
 /**
@@ -142,11 +141,7 @@ export class Delivery<Out = Event, In = EventInput> {
     options?: AppendOptions,
     defaults = this.form.defaults,
   ): Promise<Receipt> {
-    return this.settle(
-      () => this.actions.respond(inputs, passingDefaults(options, defaults)),
-      options,
-      checkAppendOptions,
-    );
+    return this.settle(() => this.actions.respond(inputs, options, defaults), options, checkAppendOptions);
   }
 
   /** @internal */

@@ -1,4 +1,5 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import type { Metadata } from '../metadata.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
@@ -88,8 +89,8 @@ export class Job implements DeliveryActions {
     await this.settle(() => this.session.refuse(this.delivered.id, refusal), false);
   }
 
-  async respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return await this.settle(() => this.session.respond(this.delivered, events, options), true);
+  async respond(events: readonly EventInput[], options?: AppendOptions, defaults?: Metadata): Promise<Receipt> {
+    return await this.settle(() => this.session.respond(this.delivered, events, options, defaults), true);
   }
 
   async extend(): Promise<void> {

@@ -31,7 +31,7 @@ interface Search {
   readonly signal: AbortSignal | undefined;
 }
 
-const VERIFIED = new WeakMap<ClientContext, WeakMap<EventKind, Verified>>();
+export type VerifiedRanges = WeakMap<EventKind, Verified>;
 
 /**
  * Rejects with MIGRATION_NEEDED if a valid selector misses an event only because it lacks a derived tag. A sample is
@@ -42,6 +42,7 @@ export async function requireErasable(
   context: ClientContext,
   catalog: EventCatalog,
   selector: ErasureSelector,
+  verified: VerifiedRanges,
   signal: AbortSignal | undefined,
 ): Promise<MissedEvents> {
   const invalidIds: string[] = [];
@@ -61,7 +62,7 @@ export async function requireErasable(
       }
       // A migration that accepts invalid events passes them without adding tags.
       const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');
-      await requireNoneMissed(context, kind, selector, { after, names, invalidIds, signal });
+      await requireNoneMissed(context, kind, selector, verified, { after, names, invalidIds, signal });
     });
     return { invalidIds, expiredIds: await missedOriginals(context, kinds, selector, { names, invalidIds, signal }) };
   } catch (error) {
@@ -141,10 +142,9 @@ async function requireNoneMissed(
   context: ClientContext,
   kind: EventKind,
   selector: ErasureSelector,
+  verified: VerifiedRanges,
   { after, names, invalidIds, signal }: Search,
 ): Promise<void> {
-  const verified = VERIFIED.get(context) ?? new WeakMap<EventKind, Verified>();
-  VERIFIED.set(context, verified);
   const earlier = verified.get(kind);
   const resumes = earlier?.incarnation === context.incarnation.first && earlier.after === after;
   const { ids, filter } = compileErasureSelector({ ids: [selector.ids ?? []].flat(), filter: filterOf(selector) });

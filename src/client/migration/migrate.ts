@@ -19,7 +19,6 @@ import { type MigrateOptions, type MigrationProblem, type MigrationReport, PROBL
 import { outdatedProjectionCheck } from './outdated-projections.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { endIdOf, eventsAfter, forEachKind, sampleAfter } from './stored-events.js';
-import { TagCoverage } from './tag-coverage.js';
 import { typeProblems } from './type-consumers.js';
 
 const checkMigrateOptions = optionsCheck<MigrateOptions>(
@@ -86,7 +85,6 @@ export class Migration {
     const untagged = surveys.filter((survey) => survey.untagged > 0);
     const totalEvents = untagged.reduce((sum, survey) => sum + survey.untagged, 0);
     for (const [after, some] of byScanStart(untagged)) await this.tag(some, after, totalEvents);
-    TagCoverage.of(context).reset(catalog);
     return { changes, problems };
   }
 

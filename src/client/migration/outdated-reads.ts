@@ -1,41 +1,45 @@
 import { LIMITS } from '../../base/index.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { EventRead, TAG_READS } from '../read/event-read.js';
+import { EventRead } from '../read/event-read.js';
+import { type TagRead, type TagReads, tagsIn } from '../read/tag-reads.js';
 import { warnOnce } from '../warnings.js';
 import { definitionsByGlob } from './recorded-definitions.js';
-
-const BY_CLIENT = new WeakMap<ClientContext, OutdatedReads>();
 
 /**
  * A condition with `after` does not see a tag that an earlier event got after the caller's read. Nothing else makes
  * the same range of ids return more events, so repeating that read detects it.
  */
-export class OutdatedReads {
+export class OutdatedReads implements TagReads {
   private readonly context: ClientContext;
-  private readonly unchecked = new Set<EventRead>();
+  /** The latest read of each tag that the client has recently selected by. */
+  private readonly latest = new Map<string, TagRead>();
+  private readonly unchecked = new Set<TagRead>();
   private timer: NodeJS.Timeout | undefined;
   private checking: Promise<void> | undefined;
 
-  private constructor(context: ClientContext) {
+  constructor(context: ClientContext) {
     this.context = context;
   }
 
-  /** Takes note of the reads that a condition with plain terms relies on, and checks them shortly. */
-  static add(context: ClientContext, expectNone: unknown): void {
-    for (const read of TAG_READS.find(context.incarnation, expectNone)) {
-      if (!read.complete || read.endId === '') continue;
-      const own = BY_CLIENT.get(context) ?? new OutdatedReads(context);
-      BY_CLIENT.set(context, own);
-      if (own.unchecked.size < LIMITS.rememberedTagReads) own.unchecked.add(read);
-      own.defer();
+  remember(terms: unknown, read: TagRead): void {
+    const { latest } = this;
+    for (const tag of tagsIn(terms)) {
+      latest.delete(tag);
+      if (latest.set(tag, read).size > LIMITS.rememberedTagReads) latest.delete(latest.keys().next().value ?? tag);
     }
   }
 
-  /** Checks the noted reads now. Returns undefined if there are none, and never rejects. */
-  static check(context: ClientContext): Promise<void> | undefined {
-    const own = BY_CLIENT.get(context);
-    return own?.checking?.then(() => own.start()) ?? own?.start();
+  addCondition(expectNone: unknown): void {
+    for (const read of tagsIn(expectNone).flatMap((tag) => this.latest.get(tag) ?? [])) {
+      if (!read.complete || read.endId === '') continue;
+      if (this.unchecked.size < LIMITS.rememberedTagReads) this.unchecked.add(read);
+      this.defer();
+    }
+  }
+
+  check(): Promise<void> | undefined {
+    return this.checking?.then(() => this.start()) ?? this.start();
   }
 
   private defer(): void {
@@ -73,7 +77,7 @@ export class OutdatedReads {
     }
   }
 
-  private async repeat({ initialRequest, endId, count }: EventRead): Promise<void> {
+  private async repeat({ initialRequest, endId, count }: TagRead): Promise<void> {
     const { context } = this;
     const endAt = initialRequest.endAt || (initialRequest.endBefore === '' ? endId : '');
     const again = new EventRead(context, {}, { ...initialRequest, endAt });

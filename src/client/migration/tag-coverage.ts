@@ -5,18 +5,19 @@ import type { Event } from '../read/event.js';
 import type { EventCatalog } from '../typed/event-catalog.js';
 import type { TagCheck } from '../typed/event-form.js';
 import type { EventKind } from '../typed/event-kind.js';
-import { OutdatedReads } from './outdated-reads.js';
+import type { VerifiedRanges } from './erasure-check.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 import { forEachKind, nameOfTag } from './stored-events.js';
 import { fetchTagSamples } from './tag-samples.js';
 import { tagSelections } from './tag-selection.js';
 import { type FetchDefinitions, TagWatch } from './tag-watch.js';
 
-/** An application may create a typed view for each request, so all views of a client share what they know. */
-const COVERAGES = new WeakMap<ClientContext, TagCoverage>();
-
-/** Tells the application when it selects by a derived tag that stored events lack. */
+/**
+ * Tells the application when it selects by a derived tag that stored events lack. An application may create a typed
+ * view for each request, so all views of a client share one instance.
+ */
 export class TagCoverage {
+  readonly verified: VerifiedRanges = new WeakMap();
   private readonly context: ClientContext;
   /** The watch is undefined if the kind does not derive that name. */
   private readonly watches = new WeakMap<EventKind, Map<string, TagWatch | undefined>>();
@@ -27,21 +28,14 @@ export class TagCoverage {
   private background: Promise<void> | undefined;
   private isWatching = false;
 
-  private constructor(context: ClientContext) {
+  constructor(context: ClientContext) {
     this.context = context;
   }
 
-  static of(context: ClientContext): TagCoverage {
-    const coverage = COVERAGES.get(context) ?? new TagCoverage(context);
-    COVERAGES.set(context, coverage);
-    return coverage;
-  }
-
   /** Runs the deferred checks of a client that is closing. Returns undefined if there are none. */
-  static finish(context: ClientContext): Promise<void> | undefined {
-    const coverage = COVERAGES.get(context);
-    const checking = coverage?.checkDeferred();
-    const comparing = OutdatedReads.check(context);
+  finish(): Promise<void> | undefined {
+    const checking = this.checkDeferred();
+    const comparing = this.context.tagReads?.check();
     if ((checking ?? comparing) === undefined) return undefined;
     return briefly(Promise.all([checking, comparing]));
   }
@@ -137,7 +131,7 @@ export class TagCoverage {
     for (const watch of due) this.deferred.delete(watch);
     const checking = checkAll(this.context, due).then(() => {
       for (const watch of due) watch.checking = undefined;
-      return OutdatedReads.check(this.context);
+      return this.context.tagReads?.check();
     });
     for (const watch of due) watch.checking = checking;
     return checking;

@@ -22,8 +22,6 @@ const OF_ONE_EVENT: ReadonlySet<string> = new Set([
   'ce-form',
 ]);
 
-const DEFAULT_METADATA = Symbol.for('flotilla.defaultMetadata');
-
 /** Copies and checks the argument of `withMetadata()`. Its keys replace those of `earlier`. */
 export function defaultsFrom(given: unknown, earlier: Metadata | undefined): Metadata | undefined {
   if (!isMetadata(given)) throw invalidArgument('metadata: must be an object or a Map');
@@ -35,19 +33,6 @@ export function defaultsFrom(given: unknown, earlier: Metadata | undefined): Met
   }
   checkAttributes({ metadata }, 'withMetadata');
   return metadata.size === 0 ? undefined : metadata;
-}
-
-/** Passes a view's defaults to the producer or session that it shares. The call rejects invalid options. */
-export function passingDefaults<Options>(options: Options, defaults: Metadata | undefined): Options {
-  if (defaults === undefined) return options;
-  if (options === undefined) return { [DEFAULT_METADATA]: defaults } as Options;
-  if (typeof options !== 'object' || options === null || Symbol.iterator in options) return options;
-  // A copy would lose options that are getters of a class.
-  return new Proxy(options, { get: (target, key) => (key === DEFAULT_METADATA ? defaults : Reflect.get(target, key)) });
-}
-
-export function defaultsIn(options: object | undefined): Metadata | undefined {
-  return (options as { readonly [DEFAULT_METADATA]?: Metadata } | undefined)?.[DEFAULT_METADATA];
 }
 
 /** An event's own keys win. Throws INVALID_ARGUMENT if an event's metadata becomes too large. */

@@ -8,14 +8,13 @@ import { whenActive } from '../connection/active-version.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import type { Metadata } from '../metadata.js';
-import { OutdatedReads } from '../migration/outdated-reads.js';
 import type { Event } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
 import { UnresolvedSends } from '../tracing/unresolved-sends.js';
 import { type AppendOptions, type AppendTerms, keyFeatureOf, NO_TERMS, termsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
-import { defaultsIn, ignoringDefaults, withDefaults } from './default-metadata.js';
+import { ignoringDefaults, withDefaults } from './default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
 import { IndependentSequencer } from './independent-sequencer.js';
 import type { ProducerIdentity } from './producer-identity.js';
@@ -98,11 +97,7 @@ export class Producer implements AsyncDisposable {
    * await producer.respond(event, [{ namespace: '/invoices/7' }]);
    */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.submit(() => {
-      checkOptions(event, {}, 'event');
-      checkText(event.id, 'event.id');
-      return toNewEvents(events, parseEventId(event.id, 'event.id'));
-    }, options);
+    return this.submit(() => responsesTo(event, events), options);
   }
 
   /** False when too many appends are pending. Await {@link drained} before producing more. */
@@ -139,13 +134,12 @@ export class Producer implements AsyncDisposable {
     return traceSend(sending, events, (traced) => this.send(traced, terms, signal));
   }
 
-  /** Reports invalid input by rejecting the promise, like any other failure, instead of throwing. */
-  private submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
+  /** @internal Reports invalid input by rejecting the promise, like any other failure, instead of throwing. */
+  submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions, defaults = this.defaults): Promise<Receipt> {
     try {
       const events = makeEvents();
       const terms = termsOf(options, this.context.stream);
-      if (options?.after !== undefined) OutdatedReads.add(this.context, options.expectNone);
-      const defaults = this.defaults ?? defaultsIn(options);
+      if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
       return this.appendChecked(
         withDefaults(events, defaults),
         ignoringDefaults(terms, events, defaults),
@@ -184,4 +178,11 @@ export class Producer implements AsyncDisposable {
     this.conditional ??= new BatchSender(this.context, 1, () => new IndependentSequencer());
     return this.conditional;
   }
+}
+
+/** @internal */
+export function responsesTo(event: Pick<Event, 'id'>, events: readonly EventInput[]): readonly NewEvent[] {
+  checkOptions(event, {}, 'event');
+  checkText(event.id, 'event.id');
+  return toNewEvents(events, parseEventId(event.id, 'event.id'));
 }

@@ -5,8 +5,9 @@ import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
+import type { Metadata } from '../metadata.js';
 import { traceSend } from '../tracing/send-span.js';
-import { defaultsIn, withDefaults } from './default-metadata.js';
+import { withDefaults } from './default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
 
 const EVENT = proto.EventServiceDefinition;
@@ -24,10 +25,10 @@ export class Publisher {
   }
 
   /** Resolves with the number of nodes that accepted the events for a listener. */
-  async publish(inputs: readonly EventInput[], options: CallOptions = {}): Promise<number> {
+  async publish(inputs: readonly EventInput[], options: CallOptions = {}, defaults?: Metadata): Promise<number> {
     const signal = signalOf(options);
     const own = toNewEvents(Array.isArray(inputs) ? inputs.map(withoutDurable) : inputs);
-    const events = withDefaults(own, defaultsIn(options));
+    const events = withDefaults(own, defaults);
     return await traceSend(this.context, events, (traced) => this.enqueue(traced, signal));
   }
 

@@ -8,10 +8,6 @@ import type { ClientContext, RetryOverride } from '../connection/retry-state.js'
 import { spreadResponses } from '../connection/spread-reads.js';
 import { type Event, eventsOfBatches, eventsOfPacks, eventsOfRows, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
-import { TagReads } from './tag-reads.js';
-
-/** Finite reads by tag. A client is identified by its incarnation pin. */
-export const TAG_READS = new TagReads<EventRead>();
 
 /**
  * Tracks the position of a read across connections. Each reconnect resumes after the last event delivered, and events
@@ -58,7 +54,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
   constructor(
-    { stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>,
+    { stream, incarnation, tagReads }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads'>,
     options: ReadOptions,
     request = requestOf(stream, options),
   ) {
@@ -73,7 +69,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     this.lastCounter = backwards ? undefined : after;
     this.floor = backwards ? (after ?? (startAt === '' ? 0 : parseEventId(startAt, 'startAt').counter - 1)) : 0;
     this.remaining = limit === 0 ? Number.POSITIVE_INFINITY : limit;
-    if ((options.tags ?? options.anyOf) !== undefined && !request.tail) TAG_READS.remember(incarnation, options, this);
+    if ((options.tags ?? options.anyOf) !== undefined && !request.tail) tagReads?.remember(options, this);
   }
 
   get complete(): boolean {

@@ -1,21 +1,21 @@
-import { LIMITS } from '../../base/index.js';
+import type { proto } from '../../wire/index.js';
 
-/** The latest read of each tag that a client has recently selected by. */
-export class TagReads<Read> {
-  private readonly byClient = new WeakMap<object, Map<string, Read>>();
+/** The progress of a finite read by tag. */
+export interface TagRead {
+  readonly initialRequest: proto.ReadRequest;
+  readonly complete: boolean;
+  readonly endId: string;
+  readonly count: number;
+  erasureGeneration: number | undefined;
+}
 
-  remember(client: object, terms: unknown, read: Read): void {
-    const reads = this.byClient.get(client) ?? new Map<string, Read>();
-    this.byClient.set(client, reads);
-    for (const tag of tagsIn(terms)) {
-      reads.delete(tag);
-      if (reads.set(tag, read).size > LIMITS.rememberedTagReads) reads.delete(reads.keys().next().value ?? tag);
-    }
-  }
-
-  find(client: object, terms: unknown): Read[] {
-    return tagsIn(terms).flatMap((tag) => this.byClient.get(client)?.get(tag) ?? []);
-  }
+/** Relates a client's conditions to its earlier reads by the same tags. */
+export interface TagReads {
+  remember(terms: unknown, read: TagRead): void;
+  /** Takes note of the reads that a condition with plain terms relies on, and checks them shortly. */
+  addCondition(expectNone: unknown): void;
+  /** Checks the noted reads now. Returns undefined if there are none, and never rejects. */
+  check(): Promise<void> | undefined;
 }
 
 /** Takes a filter, a query item or a list of items. */

@@ -13,7 +13,7 @@ import {
 import { TRACE_CONTEXT } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Metadata } from '../metadata.js';
-import { TagCoverage } from '../migration/tag-coverage.js';
+import type { TagCoverage } from '../migration/tag-coverage.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import { type EventInput, toNewEvents } from '../produce/event-input.js';
 import { findReceipt } from '../produce/find-receipt.js';
@@ -33,6 +33,7 @@ import type { FormAppend } from './event-form.js';
 export async function appendTyped(
   context: ClientContext,
   catalog: EventCatalog,
+  coverage: TagCoverage,
   { events, options: given, parent, send }: FormAppend<unknown>,
   defaults: Metadata | undefined,
 ): Promise<Receipt> {
@@ -40,7 +41,7 @@ export async function appendTyped(
   const options = catalog.plainTerms(given as AppendOptions | undefined);
   if (options) checkConditions(catalog, options, inputs);
   try {
-    const check = options?.expectNone ? TagCoverage.of(context).checkOf(catalog, options.expectNone) : undefined;
+    const check = options?.expectNone ? coverage.checkOf(catalog, options.expectNone) : undefined;
     const sending = send(inputs, options);
     return await (check?.warnDuring(sending) ?? sending);
   } catch (error) {

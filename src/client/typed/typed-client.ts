@@ -17,7 +17,7 @@ import { warnOfAddedTags } from '../migration/added-tag-warning.js';
 import { requireErasable } from '../migration/erasure-check.js';
 import { Migration } from '../migration/migrate.js';
 import type { MigrateOptions, MigrationReport } from '../migration/migration-report.js';
-import { TagCoverage } from '../migration/tag-coverage.js';
+import type { TagCoverage } from '../migration/tag-coverage.js';
 import type { OptionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
@@ -88,6 +88,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   constructor(
     client: UntypedClient,
     { producer, context, defaults }: CommandTarget<never>,
+    coverage: TagCoverage,
     events: EventDefinitions<Schemas, IsStrict>,
   ) {
     super(client, context);
@@ -95,7 +96,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     this.event = events.event;
     this.events = events;
     this.catalog = events.catalog;
-    this.coverage = TagCoverage.of(context);
+    this.coverage = coverage;
     this.target = { producer, context, form: events.catalog as CommandTarget<InputAt<Schemas>>['form'], defaults };
   }
 
@@ -131,7 +132,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    * const { changes, problems } = await shop.migrate({ dryRun: true });
    */
   async migrate(options: MigrateOptions = {}): Promise<MigrationReport> {
-    return await new Migration(this.client, this.context, this.catalog, options).run();
+    const report = await new Migration(this.client, this.context, this.catalog, options).run();
+    if (!options.dryRun) this.coverage.reset(this.catalog);
+    return report;
   }
 
   /** Appends one event. See {@link FlotillaClient.produce}. */
@@ -371,7 +374,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   ): Promise<Erasure> {
     const { context, catalog } = this;
     const terms = catalog.plainTerms(selector as ErasureSelector);
-    return await erase(context, terms, options, (signal) => requireErasable(context, catalog, terms, signal));
+    return await erase(context, terms, options, (signal) =>
+      requireErasable(context, catalog, terms, this.coverage.verified, signal),
+    );
   }
 
   /** @internal */
@@ -385,7 +390,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   }
 
   private appendWith(call: FormAppend<unknown>): Promise<Receipt> {
-    return appendTyped(this.context, this.catalog, call, this.target.defaults);
+    return appendTyped(this.context, this.catalog, this.coverage, call, this.target.defaults);
   }
 
   private select<Options extends FilterOptions = ReadOptions>(given: unknown, check: OptionsCheck): Selection<Options> {

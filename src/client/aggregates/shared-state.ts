@@ -1,0 +1,28 @@
+import { HistoryCache } from './history-cache.js';
+
+/** One client's commands on a contended aggregate. */
+export interface Queue {
+  /** Resolves when the last queued command has had its turn. */
+  last: Promise<unknown> | undefined;
+  window: number;
+  /** Wins since the last conflict or gap. */
+  wins: number;
+  /** A moving average of the time to read, decide and append. */
+  attemptMs: number;
+  expiry: NodeJS.Timeout | undefined;
+}
+
+/** What all aggregates of one client share, because an application often creates an aggregate for each command. */
+export class SharedAggregateState {
+  readonly cache: HistoryCache | undefined;
+  /** By the name of the aggregate's scope. */
+  readonly queues = new Map<string, Queue>();
+  /** The snapshot saves in flight. */
+  readonly saves = { running: new Set<string>(), pausedUntilMs: 0 };
+  /** When the client last asked an older node for its first retained event. */
+  retentionCheckedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(cacheBytes = 0) {
+    this.cache = cacheBytes > 0 ? new HistoryCache(cacheBytes) : undefined;
+  }
+}
