@@ -1,9 +1,18 @@
 import { Command } from 'commander';
-import { oneLine } from '../../src/base/index.js';
-import type { NodeStatus } from '../../src/client/index.js';
+import { messageOf, oneLine } from '../../src/base/index.js';
+import type { FlotillaClient, NodeStatus } from '../../src/client/index.js';
 import { collect } from '../command-word.js';
 import { authorityOf, clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { alignedLines, note, printColored, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
+import {
+  alignedLines,
+  note,
+  printColored,
+  printResult,
+  showsColours,
+  sizeText,
+  warn,
+  withProgress,
+} from '../io/output.js';
 import { actorOf } from './actor-argument.js';
 import { recoverCommand } from './cluster-recover.js';
 import { safeToStopCommand } from './safe-to-stop.js';
@@ -179,9 +188,27 @@ function statusCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const json = settings.flag('json');
-    const nodes = await withReader(settings, (client) => withProgress('fetching member status', () => client.status()));
-    await (json ? printResult(nodes.map(toJson)) : printColored(tableOf(nodes, showsColours())));
+    await withReader(settings, async (client) => {
+      const nodes = await withProgress('fetching member status', () => client.status());
+      await (json ? printResult(nodes.map(toJson)) : printColored(tableOf(nodes, showsColours())));
+      if (isWaiting(nodes)) await explainWait(client);
+    });
   });
+}
+
+/** A node that has not joined its cluster lists only itself, without a role or replicas. */
+function isWaiting(nodes: readonly NodeStatus[]): boolean {
+  return nodes.length === 1 && nodes.every(({ role, streams }) => role === undefined && streams === 0);
+}
+
+/** Only a node's diagnostics name the peers that it waits for. */
+async function explainWait(client: FlotillaClient): Promise<void> {
+  try {
+    for (const { check, node, evidence } of await client.diagnose())
+      if (check === 'node') warn(node === undefined ? evidence : `actor ${node}: ${evidence}`);
+  } catch (error) {
+    warn(`the node has not joined its cluster, and did not report why: ${messageOf(error)}`);
+  }
 }
 
 /** The keys are a stable interface. An unreachable node has the role null. */
@@ -211,13 +238,15 @@ const HEADER = [
 
 /** Formats the status table, with dashes for the unknown values of unreachable nodes. */
 export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string {
+  const running = isWaiting(nodes) ? 'waiting' : 'active';
   const rows = nodes.map((node) => {
     const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;
     const stored = sizeText(node.storedBytes);
     const stats = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams, stored].map((value) =>
       node.reachable ? String(value) : '-',
     );
-    const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';
+    const marks = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])];
+    const state = marks.join() || (node.reachable ? running : 'unreachable');
     return [String(node.actorId), node.address, node.role ?? '-', ...stats, node.reachable ? 'yes' : 'no', state];
   });
   const [header = '', ...lines] = alignedLines([HEADER, ...rows]).map(oneLine);

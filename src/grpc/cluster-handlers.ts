@@ -2,8 +2,14 @@ import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js'
 import type { ClusterUseCases, FetchNodeStatus, NodeRole } from '../service/index.js';
 import { proto, SUPPORTED_VERSIONS } from '../wire/index.js';
 
-/** How long an unresponsive node may delay the cluster status. */
-const STATUS_TIMEOUT_MS = 500;
+/** How long a slow node may delay the cluster status, as long as it shows signs of life. */
+const STATUS_TIMEOUT_MS = 2000;
+/** The wait for a silent node ends before the client's timeout. Counting checks discounts this node's own stalls. */
+const SILENT_CHECKS_MAX = 5;
+const CHECK_INTERVAL_MS = 100;
+
+/** Returns the number of frames that a peer has sent over its links to this node. */
+type FramesFrom = (actor: number) => number;
 
 const ROLES: Readonly<Record<NodeRole, proto.NodeRole>> = {
   unknown: proto.NodeRole.UNSPECIFIED,
@@ -54,8 +60,8 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
 }
 
 /** Requests another node's status. Concurrent requests share a call, because each call opens a connection. */
-export function remoteStatusOver(security: ChannelSecurity | undefined): FetchNodeStatus {
-  const ask = fetchStatusOver(security);
+export function remoteStatusOver(security: ChannelSecurity | undefined, framesFrom: FramesFrom): FetchNodeStatus {
+  const ask = fetchStatusOver(security, framesFrom);
   const inFlight = new Map<number, ReturnType<FetchNodeStatus>>();
   return (member) => {
     const answer = inFlight.get(member.actor) ?? ask(member).finally(() => inFlight.delete(member.actor));
@@ -65,11 +71,13 @@ export function remoteStatusOver(security: ChannelSecurity | undefined): FetchNo
 }
 
 const fetchStatusOver =
-  (security: ChannelSecurity | undefined): FetchNodeStatus =>
+  (security: ChannelSecurity | undefined, framesFrom: FramesFrom): FetchNodeStatus =>
   async ({ actor, address }) => {
     const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
+    const { signal, timer } = watchSilence(() => framesFrom(actor) + Number(client.isReady));
     try {
-      const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, { timeoutMs: STATUS_TIMEOUT_MS });
+      const options = { timeoutMs: STATUS_TIMEOUT_MS, signal };
+      const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, options);
       const [status] = nodes;
       if (status === undefined || actorId !== actor) return undefined;
       const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);
@@ -78,6 +86,21 @@ const fetchStatusOver =
       // Any failure is reported as an unreachable node.
       return undefined;
     } finally {
+      clearInterval(timer);
       client.close();
     }
   };
+
+/** Aborts the signal when `activity` stops changing. An open link is no evidence, because it outlasts a pause. */
+function watchSilence(activity: () => number): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
+  const silence = new AbortController();
+  let last = activity();
+  let silentChecks = 0;
+  const timer = setInterval(() => {
+    const current = activity();
+    silentChecks = current === last ? silentChecks + 1 : 0;
+    last = current;
+    if (silentChecks >= SILENT_CHECKS_MAX) silence.abort();
+  }, CHECK_INTERVAL_MS);
+  return { signal: silence.signal, timer };
+}

@@ -53,6 +53,7 @@ export interface NodeBackend {
   findStream(name: string): Stream | undefined;
   seekStream(name: string): Promise<Stream>;
   addressOf(actor: number | undefined): string | undefined;
+  framesFrom(actor: number): number;
   view(): ClusterView;
   versionView(): Pick<ClusterView, 'cluster'>;
   readonly accounts: KnownAccounts;
@@ -218,7 +219,7 @@ function serviceOf(
     space,
     storage,
     quarantinedCopies: quarantinedCopiesOf(storage.quarantine, parts.logging.logger('raft')),
-    fetchNodeStatus: remoteStatusOver(parts.channel),
+    fetchNodeStatus: remoteStatusOver(parts.channel, (actor) => node.framesFrom(actor)),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
     readResources: new ReadResources(threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },

@@ -413,8 +413,12 @@ function createReplication(
         const { stream, report } = describeDivergence(replication, group, divergence);
         raftLogger.error({ group, stream, ...divergence }, report);
       },
-      ...observeGroup(self.actor, metrics, raftLogger, group, (term) =>
-        onElected(term, streamOf(replication.cluster.state, group)?.name),
+      ...observeGroup(
+        self.actor,
+        metrics,
+        raftLogger,
+        { group, streamName: () => streamOf(replication.cluster.state, group)?.name },
+        onElected,
       ),
     },
     streamObserver: observeStream(metrics, raftLogger, group, (erasure) =>

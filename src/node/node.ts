@@ -404,6 +404,10 @@ export class FlotillaNode implements NodeBackend {
     return this.members.find((member) => member.actor === actor)?.address;
   }
 
+  framesFrom(actor: number): number {
+    return this.member?.links.server.framesFrom(actor) ?? 0;
+  }
+
   findStream(name: string): Stream | undefined {
     if (this.phase === 'stopping' || this.phase === 'ended')
       throw new FlotillaError('SHUTTING_DOWN', 'the node is stopping; use another one');

@@ -25,22 +25,24 @@ export function observeGroup(
   self: ActorId,
   metrics: Metrics,
   logger: Logger,
-  group: GroupId,
-  onElected: (term: number) => void,
+  { group, streamName }: { readonly group: GroupId; readonly streamName: () => string | undefined },
+  onElected: (term: number, stream: string | undefined) => void,
 ): GroupObserver {
   let lastLeader: ActorId | undefined;
   return {
     roleChanged: (role, term, leader) => {
+      const stream = streamName() ?? (group === DEFAULT_GROUP ? DEFAULT_STREAM : undefined);
+      const subject = subjectOf(group, stream);
       logger.info(
-        { group, role, term, leader },
-        leader === undefined ? `${role}, no leader known` : `${role}, node ${leader} leads`,
+        { group, stream, role, term, leader },
+        leader === undefined ? `${role}, no leader known for ${subject}` : `${role}, node ${leader} leads ${subject}`,
       );
       if (leader === undefined || leader === lastLeader) return;
       lastLeader = leader;
       metrics.leadershipChanges.inc();
       if (leader !== self) return;
       metrics.electionsWon.inc();
-      onElected(term);
+      onElected(term, streamName());
     },
     campaigned: () => metrics.electionsStarted.inc(),
     persisted: (seconds, records) => {
@@ -53,6 +55,12 @@ export function observeGroup(
     cutFailed: ({ code, message }) =>
       logger.warn({ group, code, reason: message }, 'failed to truncate the start of the log; will retry'),
   };
+}
+
+/** A replica can start before this node knows the name of its stream. */
+function subjectOf(group: GroupId, stream: string | undefined): string {
+  if (stream !== undefined) return `stream "${stream}"`;
+  return group === 0 ? 'the cluster metadata' : `Raft group ${group}`;
 }
 
 /** Records a stream's activity in the metrics and logs the important parts. */

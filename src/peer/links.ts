@@ -46,6 +46,9 @@ export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptio
 /** A generous estimate of a message's size without records, for the queue limit. */
 const MESSAGE_BYTES = 64;
 
+/** How long a peer is unreachable before a warning. An ordinary restart takes less. */
+const OUTAGE_WARNING_MS = 10_000;
+
 /**
  * Manages the links to all other members. A node sends on the connections that it opened and receives on those that its
  * peers opened, so each direction fails and reconnects independently. See docs/internals/peer-protocol.md.
@@ -271,6 +274,8 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   private connection(link: LinkKind, peer: Peer): PeerConnection {
     const { key, membership, security, events, logger, onFatal } = this.options;
     const { actor } = peer.member;
+    // Undefined until an outage starts, and infinite once it has been logged.
+    let warnAtMs: number | undefined;
     return new PeerConnection({
       addresses: () => peer.addresses.all,
       hello: () => this.helloTo(peer.member, link),
@@ -283,6 +288,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
         logger.debug({ peer: actor, link, state }, 'a peer link changed state');
         if (state === 'open') peer.accepted();
         if (link !== 'control') return;
+        if (state === 'open') warnAtMs = undefined;
         const [address] = peer.addresses.all;
         logger.info({ peer: actor, address, state }, `the link to a peer is ${state}`);
         events.onLink(actor, state);
@@ -293,6 +299,12 @@ export class PeerLinks implements GroupsTransport, RecordSource {
           return;
         const reason = failure?.message ?? 'no answer';
         logger.debug({ peer: actor, link, failure: reason }, 'a link was lost or could not be opened');
+        if (link !== 'control') return;
+        warnAtMs ??= performance.now() + OUTAGE_WARNING_MS;
+        if (performance.now() < warnAtMs) return;
+        warnAtMs = Number.POSITIVE_INFINITY;
+        const outage = `actor ${actor} at ${address} has been unreachable for ${OUTAGE_WARNING_MS / 1000} s`;
+        logger.warn({ peer: actor, address, reason }, `${outage}; check its process and the network`);
       },
     });
   }

@@ -60,6 +60,7 @@ interface PeerServerParts extends PeerServerOptions {
 
 /** The server side of the peer service, which handles the streams that other nodes open to this one. */
 export class PeerServer {
+  private readonly frameCounts = new Map<number, number>();
   private readonly options: PeerServerParts;
   private isOpen = false;
 
@@ -90,10 +91,16 @@ export class PeerServer {
     await this.untilEnded(inbound, received);
   }
 
+  /** The number of frames received from a peer. It grows only while that peer's process runs. */
+  framesFrom(actor: number): number {
+    return this.frameCounts.get(actor) ?? 0;
+  }
+
   private take({ current, caller }: InboundPeerStream, frame: proto.DeliverRequest): void {
     if (!current) return;
     const { events } = this.options;
-    // Clock checks do not count as evidence that a node is alive.
+    this.frameCounts.set(caller.actor, this.framesFrom(caller.actor) + 1);
+    // Clock checks do not count as heartbeats.
     if (!isAllClocks(frame)) events.onHeard(caller.actor);
     for (const request of requestsOf(frame)) {
       const clock = clockMessageFromProto(request);

@@ -303,3 +303,33 @@ test('a record of an unknown kind stops the node with UPGRADE_NEEDED', async (co
   );
   assert.ok(b.received.every(({ records: arrived }) => arrived.length === 0));
 });
+
+test('each lasting outage of a peer is logged as one warning', async (context) => {
+  const warnings: string[] = [];
+  let failures = 0;
+  const logger: Logger = {
+    ...silentLogger,
+    warn: (_, message) => void warnings.push(message),
+    debug: (fields) => {
+      if (fields.link === 'control' && 'failure' in fields) failures++;
+    },
+  };
+  const twoMoreFailures = (before = failures) => until(() => failures >= before + 2, 'two more dials have failed');
+  const now = performance.now.bind(performance);
+  let skippedMs = 0;
+  context.mock.method(performance, 'now', () => now() + skippedMs);
+  const members = await makeMembers(2);
+  const [one, two] = members;
+  const node = await startNode(context, { members, self: one, logger });
+  for (const outage of [1, 2]) {
+    await twoMoreFailures();
+    assert.equal(warnings.length, outage - 1);
+    skippedMs += 10_000;
+    await twoMoreFailures();
+    assert.equal(warnings.length, outage);
+    const peer = await startNode(context, { members, self: two });
+    await linked(node, two);
+    await peer.kill();
+  }
+  assert.match(warnings[0], new RegExp(`^actor 2 at ${two.address} has been unreachable for 10 s`));
+});
