@@ -29,3 +29,9 @@ export function advanced<Position extends number>(from: Position, to: Position, 
 export function unreachable(value: never): never {
   throw new AssertionFailure(`unreachable: ${String(value)}`);
 }
+
+/** Discards an error that needs no handling, as in `.catch(ignoreFailure)`. Rethrows an {@link AssertionFailure}. */
+export function ignoreFailure(error: unknown): undefined {
+  if (error instanceof AssertionFailure) throw error;
+  return undefined;
+}

@@ -1,5 +1,5 @@
 import { SerialQueue } from '../../async/index.js';
-import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -290,7 +290,7 @@ export class Consumers {
     }).finally(() => {
       this.regrouping = undefined;
     });
-    this.regrouping = { name: before.name, ended: ended.catch(() => undefined) };
+    this.regrouping = { name: before.name, ended: ended.catch(ignoreFailure) };
     await ended;
   }
 

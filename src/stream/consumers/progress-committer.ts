@@ -1,4 +1,4 @@
-import { LIMITS, type Term } from '../../base/index.js';
+import { ignoreFailure, LIMITS, type Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type AttemptReport,
@@ -154,7 +154,7 @@ export class ProgressCommitter {
     if (ranges.length + gaps.length + cursors.length + replayed.length + skipped === 0) return;
     this.totalSkipped += skipped;
     this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, skipped });
-    if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(() => undefined);
+    if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
 
   get hasUncommittedPasses(): boolean {
@@ -187,7 +187,7 @@ export class ProgressCommitter {
     const { lastDeferred } = this;
     if (lastDeferred === undefined) return;
     void this.write();
-    await lastDeferred.catch(() => undefined);
+    await lastDeferred.catch(ignoreFailure);
   };
 
   /** Call when an event may be waiting for the deferred changes. */

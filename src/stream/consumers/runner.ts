@@ -1,5 +1,5 @@
 import { CoalescedTask } from '../../async/index.js';
-import { type CounterSet, FlotillaError, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
@@ -196,7 +196,7 @@ export class Runner {
       const error = open.history?.lastError;
       const parked = this.settlements.park(open, `parked by an operator${error ? `; last error: ${error}` : ''}`);
       // It may fail before it is awaited.
-      parked.catch(() => undefined);
+      parked.catch(ignoreFailure);
       parking.push(parked);
     };
     for (const open of [...backoffs.take((each) => !each.isUnloaded && matches(each)), ...queued]) park(open);

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, invalidArgument } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
@@ -217,7 +217,7 @@ export class Settlements {
       const { failures, parkingReason } = open.requireHistory();
       const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;
       // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
-      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(() => undefined);
+      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(ignoreFailure);
     }
     this.options.plan();
   }

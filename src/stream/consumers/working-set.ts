@@ -1,5 +1,5 @@
 import { withTimeout } from '../../async/index.js';
-import { CounterSet, LIMITS } from '../../base/index.js';
+import { CounterSet, ignoreFailure, LIMITS } from '../../base/index.js';
 import type { ConsumerGroup, CounterRange } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
@@ -336,7 +336,7 @@ export class WorkingSet {
   private commitSkips(): void {
     // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.
     if (this.progress.hasUncommittedPasses && this.source.log.group.state.machine.settings?.maxBytes === undefined)
-      this.progress.flush().catch(() => undefined);
+      this.progress.flush().catch(ignoreFailure);
   }
 
   /** Schedules a commit of the position. Otherwise, the lag would include non-matching events until the next match. */
