@@ -35,11 +35,15 @@ but later releases may add more. If the reason is missing or unknown, handle the
 send none.
 `;
 
+const INTERNAL_CODES = ['REMOVED', 'ROLLED_BACK'];
+
 export function errorDocs(): string {
-  const rows = Object.entries(ERRORS).map(
-    ([code, row]) =>
-      `| \`${code}\` | ${row.grpc} | ${row.http} | ${row.exit} | ${retryableText(row)} | ${row.meaning} |`,
-  );
+  const rows = Object.entries(ERRORS)
+    .filter(([code]) => !INTERNAL_CODES.includes(code))
+    .map(
+      ([code, row]) =>
+        `| \`${code}\` | ${row.grpc} | ${row.http} | ${row.exit} | ${retryableText(row)} | ${row.meaning} |`,
+    );
   const reasons = Object.entries(ERROR_REASONS).map(
     ([reason, { code, meaning }]) => `| \`${reason}\` | \`${code}\` | ${meaning} |`,
   );
@@ -47,6 +51,8 @@ export function errorDocs(): string {
 | Code | gRPC | HTTP | Exit | Retryable | Meaning |
 |---|---|---|---|---|---|
 ${rows.join('\n')}
+
+The [peer protocol](../internals/peer-protocol.md#error-codes) has further codes, which only nodes receive.
 
 ${REASONS_INTRODUCTION}
 | Reason | Code | Meaning |

@@ -1,4 +1,8 @@
-/** The port used when a host does not specify one. */
+/**
+ * The port used when a host does not specify one.
+ *
+ * @deprecated In an application, omit the port from `hosts` or `url`.
+ */
 export const DEFAULT_PORT = 3000;
 
 /**

@@ -175,12 +175,20 @@ export abstract class Administration {
     return recordBackup(this.context, backup);
   }
 
-  /** Reads the raw committed log, as used for backups. Fails like `read`. */
+  /**
+   * Reads the raw committed log, as used for backups. Fails like `read`.
+   *
+   * @deprecated Use `backUp` from `flotilla/offline`.
+   */
   readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
     return resumableRead(this.context, () => new LogRead(this.context.stream, options));
   }
 
-  /** Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster. */
+  /**
+   * Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster.
+   *
+   * @deprecated Use `backUpAll` from `flotilla/offline`.
+   */
   readCatalogue(options: CallOptions = {}): Promise<CatalogueCopy> {
     return readCatalogue(this.context, options);
   }
@@ -188,6 +196,8 @@ export abstract class Administration {
   /**
    * Creates a stream from a log copy, preserving ids, timestamps and consumer groups. The stream becomes readable, and
    * the call resolves, once a majority of replicas has all of it. Can reject with ALREADY_EXISTS or OUTCOME_UNKNOWN.
+   *
+   * @deprecated Use `restoreInto` from `flotilla/offline`.
    */
   restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
     return restoreLog(this.context, name, copy, options);

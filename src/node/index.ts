@@ -1,9 +1,35 @@
 /** Configures, starts and stops a node, either as a server or embedded in an application. */
 
-export type { Caller, NewBatch, ReadPart, ReadRequest, Receipt, Service } from '../service/index.js';
-export { unrestricted } from '../service/index.js';
-export type { Logging, Metrics } from '../telemetry/index.js';
-export { createLogging, createMetrics } from '../telemetry/index.js';
+export type {
+  /** @deprecated Use the client of `open()`. */
+  Caller,
+  /** @deprecated Use the client of `open()`. */
+  NewBatch,
+  /** @deprecated Use the client of `open()`. */
+  ReadPart,
+  /** @deprecated Use the client of `open()`. */
+  ReadRequest,
+  /** @deprecated Use the client of `open()`. */
+  Receipt,
+  /** @deprecated Use the client of `open()`. */
+  Service,
+} from '../service/index.js';
+export {
+  /** @deprecated Use the client of `open()`. */
+  unrestricted,
+} from '../service/index.js';
+export type {
+  /** @deprecated Use `open()` and its options. */
+  Logging,
+  /** @deprecated Use `open()` and its options. */
+  Metrics,
+} from '../telemetry/index.js';
+export {
+  /** @deprecated Use `open()` and its options. */
+  createLogging,
+  /** @deprecated Use `open()` and its options. */
+  createMetrics,
+} from '../telemetry/index.js';
 export {
   type BackupRun,
   type BackupSummary,
@@ -35,26 +61,51 @@ export {
   verifyBackup,
   verifyStopped,
 } from './compat/offline-tools.js';
-export type { ServerConfig } from './compat/server-config.js';
-export { type RunningNode, startNode } from './compat/start-node.js';
+export type {
+  /** @deprecated Use `open()` and its options. */
+  ServerConfig,
+} from './compat/server-config.js';
 export {
+  /** @deprecated Use `open()`. */
+  type RunningNode,
+  startNode,
+} from './compat/start-node.js';
+export {
+  /** @deprecated Use `open()` and its options. */
   type Address,
+  /** @deprecated Use `open()` and its options. */
   type ConfigInput,
+  /** @deprecated Use `open()` and its options. */
   type Context,
+  /** @deprecated Use `open()` and its options. */
   type ContextOption,
+  /** @deprecated Use `open()` and its options. */
   type Contexts,
+  /** @deprecated Use `open()` and its options. */
   type Environment,
+  /** @deprecated Use `open()` and its options. */
   environmentName,
+  /** @deprecated Use `open()` and its options. */
   type Flags,
+  /** @deprecated Use `open()` and its options. */
   formatAddress,
+  /** @deprecated Use `open()` and its options. */
   loadContexts,
+  /** @deprecated Use `open()` and its options. */
   OPTION_NAMES,
+  /** @deprecated Use `open()` and its options. */
   type OptionName,
+  /** @deprecated Use `open()` and its options. */
   optionOf,
+  /** @deprecated Use `open()` and its options. */
   parseAddress,
+  /** @deprecated Use `open()` and its options. */
   type Resolution,
+  /** @deprecated Use `open()` and its options. */
   resolveConfig,
+  /** @deprecated Use `open()` and its options. */
   type ServerConfig as ResolvedServerConfig,
+  /** @deprecated Use `open()` and its options. */
   type ServerOption,
   VERSION,
 } from './config/index.js';

@@ -19,7 +19,9 @@ export {
   type DumpOptions,
   type DumpSink,
   dumpNode,
+  /** @deprecated Pass `through` to `dumpNode`, which checks it. */
   requireReached,
+  /** @deprecated Pass `through` to `dumpNode`, which checks it. */
   requireSameActor,
 } from './inspect/dump.js';
 export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspectNode } from './inspect/inspect-node.js';

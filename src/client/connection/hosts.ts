@@ -86,7 +86,11 @@ export class Hosts {
   }
 }
 
-/** Normalizes `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` to HOST:PORT, or throws INVALID_ARGUMENT. */
+/**
+ * Normalizes `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` to HOST:PORT, or throws INVALID_ARGUMENT.
+ *
+ * @deprecated In an application, pass the text as `hosts` or `url`.
+ */
 export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): string {
   const refused = (why: string): FlotillaError =>
     invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);

@@ -261,7 +261,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * `onFailure` throws.
    *
    * @example
-   * await client.group('billing', { glob: '/orders/*' }).run(({ event }) => charge(event.json()));
+   * await client.group('billing', { glob: '/orders/*' }).run(({ event }) => charge(event.value()));
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
@@ -279,14 +279,18 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * the loop exits through `break` or an error, an unsettled event is redelivered after a backoff.
    *
    * @example
-   * for await (const { event } of client.group('billing').deliveries()) await charge(event.json());
+   * for await (const { event } of client.group('billing').deliveries()) await charge(event.value());
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
     checkLoopOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     return deliveryLoop((worker) => this.work(worker), options);
   }
 
-  /** {@link deliveries} without options. */
+  /**
+   * {@link deliveries} without options.
+   *
+   * @deprecated Use {@link run}, or iterate over {@link deliveries}.
+   */
   [Symbol.asyncIterator](): AsyncGenerator<Delivery<Out, In>, void, undefined> {
     return this.deliveries();
   }

@@ -83,7 +83,11 @@ export class Receipt {
     return Array.from({ length: this.count }, (_, position) => this.idAt(position));
   }
 
-  /** Counter and actor id of the first event. */
+  /**
+   * Counter and actor id of the first event.
+   *
+   * @deprecated Use `id`.
+   */
   get eventId(): EventId {
     return this.first;
   }

@@ -63,7 +63,7 @@ export class Projection<Out = Event> {
    * Resolves after `signal` is aborted. Rejects with CANCELLED if the client is closed, with NOT_FOUND if the
    * projection is deleted, and with POSITION_REMOVED or POSITION_MISMATCH if it cannot continue from its checkpoint.
    * @example
-   * await projection.run((events) => searchIndex.add(events.map((event) => event.json())), { signal });
+   * await projection.run((events) => searchIndex.add(events.map((event) => event.value())), { signal });
    */
   async run<Transaction = undefined>(
     handler: ProjectionHandler<Out, Transaction>,

@@ -49,7 +49,11 @@ export class Event {
   readonly counter: number;
   /** The node that accepted the event from its producer. */
   readonly actor: number;
-  /** Unix milliseconds, set by the stream's leader. Not monotonic. */
+  /**
+   * Unix milliseconds, set by the stream's leader. Not monotonic.
+   *
+   * @deprecated Use `timestamp`.
+   */
   readonly timestampMs: number;
   /** @internal */
   readonly source: EventSource;
@@ -89,6 +93,7 @@ export class Event {
     return this.source.namespaceOf(this.position);
   }
 
+  /** When the event was appended, by the clock of the leader of its stream. Not monotonic. */
   get timestamp(): Date {
     return new Date(this.timestampMs);
   }

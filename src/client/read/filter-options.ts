@@ -16,7 +16,11 @@ export interface QueryItem {
   readonly glob?: string | readonly string[] | undefined;
   /** An alternative to `glob`: these namespaces and everything below them. */
   readonly subtree?: string | readonly string[] | undefined;
-  /** An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`. */
+  /**
+   * An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`.
+   *
+   * @deprecated Use `glob` or `subtree`.
+   */
   readonly templates?: readonly string[] | undefined;
   /** Only events with one of these types. */
   readonly types?: readonly string[] | undefined;
@@ -35,7 +39,11 @@ export interface FilterOptions extends QueryItem {
   readonly anyOf?: readonly QueryItem[] | undefined;
   /** Namespaces to leave out. */
   readonly exclude?: string | readonly string[] | undefined;
-  /** Like `types`, but also accepts a single type. */
+  /**
+   * Like `types`, but also accepts a single type.
+   *
+   * @deprecated Use `types`.
+   */
   readonly type?: string | readonly string[] | undefined;
   /**
    * Conditions of the form `FIELD OP VALUE`, such as `metadata.source = web` or `data.total >= 100`. An event that
@@ -60,10 +68,12 @@ export const FILTER_KINDS: KindsOf<FilterOptions> = {
 };
 
 /** The filter of a channel or consumer group. The optional keys are present only if they are not empty. */
-export interface FilterInfo extends Pick<FilterOptions, 'templates' | 'tags' | 'anyOf'> {
+export interface FilterInfo extends Pick<FilterOptions, 'tags' | 'anyOf'> {
   /** If empty, matches all namespaces except system namespaces. */
   readonly glob: readonly string[];
   readonly subtree?: readonly string[];
+  /** The patterns that a typed client derived from its definitions. */
+  readonly templates?: readonly string[] | undefined;
   readonly exclude: readonly string[];
   readonly type: readonly string[];
   readonly where: readonly string[];

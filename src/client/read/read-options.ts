@@ -45,7 +45,7 @@ export interface ReadOptions extends FilterOptions {
    * events. With `tail`, every later event follows. Fails with UPGRADE_NEEDED if a node is older than 0.2.0.
    *
    * @example
-   * for await (const event of client.read({ glob: '/prices/*', latest: true })) show(event.namespace, event.json());
+   * for await (const event of client.read({ glob: '/prices/*', latest: true })) show(event.namespace, event.value());
    */
   readonly latest?: boolean | undefined;
   /** Skip all existing events. Requires `tail`. */

@@ -13,9 +13,9 @@ export const inspectSurvivor = offline.inspectSurvivor;
 export const nodesIn = offline.nodesIn;
 /** @deprecated Import `recoverSurvivor` from `flotilla/offline`. */
 export const recoverSurvivor = offline.recoverSurvivor;
-/** @deprecated Import `requireReached` from `flotilla/offline`. */
+/** @deprecated Pass `through` to `dumpNode`, which checks it. */
 export const requireReached = offline.requireReached;
-/** @deprecated Import `requireSameActor` from `flotilla/offline`. */
+/** @deprecated Pass `through` to `dumpNode`, which checks it. */
 export const requireSameActor = offline.requireSameActor;
 /** @deprecated Import `restoreFrom` from `flotilla/offline`. */
 export const restoreFrom = offline.restoreFrom;

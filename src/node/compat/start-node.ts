@@ -21,7 +21,7 @@ interface TestOptions {
  * Starts a node in this process and resolves once it listens. It then forms or joins its cluster in the background;
  * `/readyz` reports when it can serve. Rejects with a FlotillaError if the node cannot start.
  *
- * To embed Flotilla in an application, use `open()` and its client instead. `node.service` gains no new features.
+ * @deprecated Use `open()` and its client. `node.service` gains no new features.
  *
  * @example
  * const node = await startNode(config, logging, createMetrics());

@@ -30,5 +30,5 @@ test(
 );
 
 test('the startNode example starts a node and exits', async () => {
-  assert.match(await outputOf('guides/embedding.md', 'startNode(', { address: '' }), /^127\.0\.0\.1:\d+\n$/);
+  assert.match(await outputOf('reference/compatibility.md', 'startNode(', { address: '' }), /^127\.0\.0\.1:\d+\n$/);
 });
