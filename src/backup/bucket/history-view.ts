@@ -2,7 +2,7 @@ import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
 import { applyDelta, type Delta } from './deltas.js';
 import type { HistoryObjects, ListedObject } from './history-objects.js';
 import { EMPTY_STATE, type HistoryState, type Loss, type Manifest, type Origin } from './history-state.js';
-import { heldDeltasOf, lastingLossesOf } from './losses.js';
+import { heldDeltasOf, lastingLossesOf, withoutRepairedLosses } from './losses.js';
 import { type ObjectName, restartOf } from './object-names.js';
 
 /** A history as one listing showed it: the newest manifest, and the deltas that it has not absorbed. */
@@ -162,8 +162,10 @@ async function readNewest(objects: HistoryObjects, manifests: readonly ObjectNam
   const skipped: string[] = [];
   for (const { name } of manifests.toReversed()) {
     const content = await unlessDataLoss(objects.get<Manifest>(name));
-    if (content !== undefined)
-      return { ...EMPTY_VIEW, ...content.header, skipped, held: heldDeltasOf(content.header.state) };
+    if (content !== undefined) {
+      const state = withoutRepairedLosses(content.header.state);
+      return { ...EMPTY_VIEW, ...content.header, state, skipped, held: heldDeltasOf(state) };
+    }
     skipped.push(name);
   }
   return { ...EMPTY_VIEW, skipped };

@@ -26,6 +26,21 @@ export function lastingLossesOf({ losses = [], lost }: HistoryState): Loss[] {
   return losses.filter(({ name }) => !lost.includes(name));
 }
 
+/**
+ * Release 0.4.0 copies `losses` into its manifests unchanged, even after it has uploaded the listed streams again. Only
+ * `lost` shows that repair.
+ */
+export function withoutRepairedLosses(state: HistoryState): HistoryState {
+  if (state.losses === undefined) return state;
+  const listed = new Set(state.listed);
+  const losses = state.losses.flatMap((loss) => {
+    if (state.lost.includes(loss.name)) return loss;
+    const streams = loss.streams.filter((incarnation) => !listed.has(incarnation));
+    return streams.length === 0 ? [] : { ...loss, streams };
+  });
+  return { ...state, losses };
+}
+
 export function lossOf({ losses }: HistoryState, source: ObjectName): Loss | undefined {
   return losses?.find(({ name, gap }) =>
     gap ? gap[0] <= source.number && source.number <= gap[1] : name === source.name,
