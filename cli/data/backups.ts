@@ -15,8 +15,8 @@ idle cluster uploads nothing, so its times do not advance.
 Examples:
   $ flotilla backups list s3://bucket/shop --backup-key backup.key`;
 
-const VERIFY_HELP = `Downloads and checks every object. Exits with code 1 if one is corrupt or missing, or
-if the last upload left a stream behind.
+const VERIFY_HELP = `Downloads and checks every object. Exits with code 1 if one is corrupt or missing, if
+the last upload left a stream behind, or if a deleted stream lacks its last events.
 
 Examples:
   $ flotilla backups verify s3://bucket/shop --backup-key backup.key`;
@@ -60,17 +60,17 @@ export async function verifyBucket(url: string, settings: Settings): Promise<num
   const { streams, missingStreams, damages } = history;
   for (const stream of streams) warnOfGaps(stream);
   for (const { stream, confirmed, deletedAt } of streams)
-    if (!confirmed && deletedAt !== null) warn(`stream ${stream} was deleted before its last events were backed up`);
-  const isStale = streams.length === 0 || missingStreams.length > 0 || streams.some(isBehind);
+    if (!confirmed && deletedAt !== null)
+      warn(
+        `stream ${stream} was deleted before its last events were backed up; ` +
+          'this is reported until it expires after --backup-keep',
+      );
+  const isStale = streams.length === 0 || missingStreams.length > 0 || streams.some(({ confirmed }) => !confirmed);
   const verdict = damages.length > 0 ? 'corrupt' : isStale ? 'incomplete' : 'valid';
   const ok = verdict === 'valid';
   await printResult(settings.flag('json') ? { ok, ...history } : `${historyText(history)}${url} is ${verdict}\n`);
   if (damages.length > 0) note(INTACT_HINT);
   return ok ? EXIT.success : EXIT.failed;
-}
-
-function isBehind({ confirmed, deletedAt }: HistoryStream): boolean {
-  return !confirmed && deletedAt === null;
 }
 
 function historyText(history: BackupHistory): string {
@@ -93,13 +93,10 @@ function historyText(history: BackupHistory): string {
 }
 
 function rowOf(stream: HistoryStream): string[] {
-  const state =
-    stream.deletedAt === null ? '' : `${stream.confirmed ? '' : 'incomplete, '}deleted by ${stream.deletedAt}`;
-  return [
-    stream.stream,
-    eventsText(stream),
-    sizeText(stream.bytes),
-    withAge(stream.takenAt),
-    isBehind(stream) ? 'stale' : state,
-  ];
+  return [stream.stream, eventsText(stream), sizeText(stream.bytes), withAge(stream.takenAt), stateOf(stream)];
+}
+
+function stateOf({ confirmed, deletedAt }: HistoryStream): string {
+  if (deletedAt === null) return confirmed ? '' : 'stale';
+  return `${confirmed ? '' : 'incomplete, '}deleted by ${deletedAt}`;
 }

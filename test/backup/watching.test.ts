@@ -60,7 +60,7 @@ test('a history with another key is named until it is deleted', async () => {
   const other = site.start('other', { store: withEncryption(site.store, Buffer.alloc(32)) });
   await other.round();
   await cluster.round();
-  assert.equal(cluster.backup.warnings[0]?.key, other.clusterId);
+  assert.equal(cluster.backup.warnings[0]?.history, other.clusterId);
   for (const key of site.keys(other.clusterId)) site.store.objects.delete(key);
   await cluster.settle();
   assert.deepEqual(cluster.backup.warnings, []);

@@ -38,8 +38,10 @@ export interface BackupStatus {
 
 /** A state that may be intended. */
 export interface BackupWarning {
-  /** Identifies it across restarts. It is valid in a file name. */
+  /** Warnings with the same key are dismissed together. It is valid in a file name. */
   readonly key: string;
+  /** The id of the unrelated history that it reports. */
+  readonly history?: string;
   readonly message: string;
 }
 
@@ -68,6 +70,7 @@ interface Ancestor {
 const PURGE_SLACK = 1 / 48;
 const NAMED_STREAMS = 5;
 const REPORTED_DAMAGES = 3;
+const REPORTED_HISTORIES = 5;
 
 /** Keeps a cluster's history in a bucket up to date (ADR 42). It has no timers. */
 export class ContinuousBackup {
@@ -164,8 +167,10 @@ export class ContinuousBackup {
   }
 
   get warnings(): BackupWarning[] {
-    const warnings = this.unrelated.ids.map((id) => ({
-      key: id,
+    // Each refresh of a staging copy has a new id, so one dismissal covers them all.
+    const warnings = this.unrelated.ids.slice(0, REPORTED_HISTORIES).map((id) => ({
+      key: 'shared-backup-url',
+      history: id,
       message:
         `${this.urlOf(id)} holds the backup of another cluster, which this one does not replace. If this cluster ` +
         'has lost its data, stop it and run "flotilla restore --replace". Otherwise, give each cluster a separate ' +

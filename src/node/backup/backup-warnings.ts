@@ -21,7 +21,9 @@ export async function openWarnings(directory: Directory, warnings: readonly Back
   const messages: string[] = [];
   for (const { key, message } of warnings)
     if (!(await isDismissed(directory, key)))
-      messages.push(`${message}. To dismiss this warning, create the file ${dismissalPath(directory, key)}`);
+      messages.push(
+        `${message}. To dismiss this warning on this node, create the file ${dismissalPath(directory, key)}`,
+      );
   return messages;
 }
 

@@ -53,8 +53,8 @@ export class NodeBackup implements BackupAgent {
     else await directory.disk.remove(dismissalPath(directory, NO_URL));
   }
 
-  async recheck(): Promise<void> {
-    await this.uploader?.recheck();
+  async recheck(): Promise<'checked' | 'pending'> {
+    return (await this.uploader?.recheck()) ?? 'checked';
   }
 
   warnings(): Promise<string[]> {

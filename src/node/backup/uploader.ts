@@ -27,6 +27,8 @@ const FLUSH_MS = 2000;
 /** How long `doctor` waits for the bucket, and the shortest time between two checks that it starts. */
 const RECHECK_WAIT_MS = 2000;
 const RECHECK_PAUSE_MS = 1000;
+/** A healthy bucket can take longer than `doctor` waits, but a hung mount never fails. */
+const RECHECK_OVERDUE_MS = 30_000;
 
 const DIVERGED =
   'the backup holds different events under this cluster id, from a copy of this cluster or from before a rollback; ' +
@@ -51,6 +53,10 @@ export class Uploader {
   private rehearsalMs = Number.NEGATIVE_INFINITY;
   private rechecking: Promise<void> | undefined;
   private recheckedMs = Number.NEGATIVE_INFINITY;
+  /** When the comparison that `doctor` is waiting for was requested. */
+  private checkRequestedMs: number | undefined;
+  /** Whether this node has uploaded, or shown that it could, since it started. */
+  private isProven = false;
   /** The outcome of this node's last use of the bucket. */
   private access: 'untried' | 'working' | { readonly failure: string } = 'untried';
   private reported: readonly string[] = [];
@@ -80,7 +86,7 @@ export class Uploader {
     const { history } = await readRestoreNotes(directory).catch(() => ({ history: undefined }));
     return await openWarnings(
       directory,
-      warnings.filter(({ key }) => !history?.includes(key)),
+      warnings.filter((warning) => warning.history === undefined || !history?.includes(warning.history)),
     );
   }
 
@@ -95,7 +101,7 @@ export class Uploader {
     if (!this.isEnding) await withTimeout(FLUSH_MS, this.requestRound());
   }
 
-  async recheck(): Promise<void> {
+  async recheck(): Promise<'checked' | 'pending'> {
     const { clock, config } = this.parts;
     if (clock.nowMs() - this.recheckedMs >= Math.min(RECHECK_PAUSE_MS, config.intervalMs))
       this.rechecking ??= this.checkNow().finally(() => {
@@ -103,6 +109,9 @@ export class Uploader {
         this.recheckedMs = clock.nowMs();
       });
     if (this.rechecking !== undefined) await withTimeout(RECHECK_WAIT_MS, this.rechecking);
+    const waitedMs = this.checkRequestedMs === undefined ? 0 : clock.nowMs() - this.checkRequestedMs;
+    const hasResult = typeof this.access === 'object' || (this.isProven && waitedMs < RECHECK_OVERDUE_MS);
+    return hasResult ? 'checked' : 'pending';
   }
 
   /**
@@ -189,12 +198,14 @@ export class Uploader {
 
   /** Never rejects. It starts an upload only if something is wrong. */
   private async checkNow(): Promise<void> {
+    this.checkRequestedMs = this.parts.clock.nowMs();
     await this.rounds.run(async () => {
       if (this.isEnding || this.session === undefined || this.access !== 'working') return;
       await this.check(this.session).catch((error: unknown) => {
         this.access = { failure: messageOf(error) };
       });
     });
+    this.checkRequestedMs = undefined;
     if (this.access !== 'working') await this.requestRound();
     if (this.session !== undefined && !this.isEnding) await this.maintain(this.session);
   }
@@ -206,6 +217,7 @@ export class Uploader {
     if (hasBackup && this.role === 'standby' && this.isRehearsalDue) {
       await session.checkWriting();
       this.rehearsalMs = clock.nowMs() + LIMITS.backupAuditMs;
+      this.isProven = true;
     }
     this.access = 'working';
   }
@@ -241,6 +253,7 @@ export class Uploader {
     await this.checkOrigin().catch(() => undefined);
     const outcome = await session.upload(() => this.isLeaving || this.isEnding);
     this.access = 'working';
+    this.isProven = true;
     if (outcome === 'diverged') this.observer.problem(DIVERGED);
     return outcome;
   }

@@ -10,6 +10,9 @@ import type { NodeParts } from '../node-parts.js';
 const LAG_SLACK_MS = 60_000;
 /** Allows for a daily `flotilla backup`. */
 const COPY_LAG_MAX_MS = 26 * 3_600_000;
+const UNCHECKED =
+  'it has not finished checking the backup, so it may be unable to upload. Run "flotilla doctor" again. If this ' +
+  'persists, check that the bucket or mounted directory responds';
 
 /** A cluster that has never been backed up has no findings. `doctor` states that in its summary. */
 export async function checkBackup(
@@ -17,7 +20,7 @@ export async function checkBackup(
   { replication }: ClusterMember,
   config: BackupConfig | undefined,
 ): Promise<Finding[]> {
-  await agent.recheck();
+  const outcome = await agent.recheck();
   const { backups, state, group } = replication.cluster;
   const keyOption = config?.key() === undefined ? '' : ' --backup-key FILE';
   const command = config ? shellCommand`flotilla backups list ${config.url}` + keyOption : 'flotilla backup --help';
@@ -25,6 +28,7 @@ export async function checkBackup(
   const add = (severity: Finding['severity'], evidence: string, stream?: string): void =>
     void findings.push({ check: 'backup', severity, evidence, command, ...(stream !== undefined && { stream }) });
   for (const problem of agent.state().problems) add('failure', problem);
+  if (outcome === 'pending') add('warning', UNCHECKED);
   for (const warning of await agent.warnings()) add('warning', warning);
   if (config !== undefined && backups.url !== '' && backups.url !== config.url)
     add('warning', `its --backup-url is ${config.url}, but the last upload went to ${backups.url}; use one URL`);

@@ -32,8 +32,11 @@ export interface BackupAgent {
   lags(): Promise<StreamLag[]>;
   /** Throws if this node does not serve the stream. */
   replica(name: string, incarnation: string): Stream;
-  /** Compares the bucket with the cluster's record, and waits briefly for the result. Never rejects. */
-  recheck(): Promise<void>;
+  /**
+   * Compares the bucket with the cluster's record, and waits briefly for the result. Never rejects. After `pending`, a
+   * state without problems proves nothing.
+   */
+  recheck(): Promise<'checked' | 'pending'>;
   /** Unlike problems, these describe states that may be intended. */
   warnings(): Promise<string[]>;
   /** Whether the operator has confirmed that the cluster no longer needs a backup. */

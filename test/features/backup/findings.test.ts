@@ -7,6 +7,7 @@ import { generateBackupKey } from '../../../src/objects/index.js';
 import { listBackupHistories, previewRestore, restoreFrom } from '../../../src/offline/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { freePorts } from '../../support/processes/free-ports.js';
+import { callCli } from '../../support/processes/in-process-cli.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { backupFindings, backupFixture, untilBackedUp } from './fixture.js';
@@ -76,6 +77,41 @@ test('a node that could not write is reported until it can', async (context) => 
   denied.mock.restore();
   await reported(client, /^$/);
   assert.doesNotMatch(readdirSync(path('bucket'), { recursive: true }).join(), /single-/);
+});
+
+/** Makes listings hang, as on an unreachable NFS server. Returns a function that ends this. */
+function hangListings(context): () => void {
+  const { list } = DirectoryStore.prototype;
+  let resume: () => void;
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  context.mock.method(DirectoryStore.prototype, 'list', async function (...args) {
+    await resumed;
+    return await list.apply(this, args);
+  });
+  return resume;
+}
+
+test('doctor warns until a node has checked the backup for the first time', async (context) => {
+  const { open, run } = setUp(context);
+  await run();
+  const resume = hangListings(context);
+  const { client } = await open();
+  assert.match(await backupFindings(client).finally(resume), /^warning: .*not finished checking/);
+  await reported(client, /^$/);
+});
+
+test('doctor tolerates a slow check, but warns if it hangs', async (context) => {
+  const { client } = await setUp(context).open(HOURLY);
+  await untilBackedUp(client);
+  const resume = hangListings(context);
+  const slow = await backupFindings(client);
+  const now = performance.now.bind(performance);
+  context.mock.method(performance, 'now', () => now() + 30_000);
+  assert.match(await backupFindings(client).finally(resume), /^warning: .*not finished checking/);
+  assert.equal(slow, '');
+  await reported(client, /^$/);
 });
 
 test('a lost backup is reported across restarts, until it returns or the loss is confirmed', async (context) => {
@@ -161,6 +197,19 @@ test('an empty store names the backup beside it, and a successor ignores the emp
   assert.equal(warnings.length, 1);
 });
 
+test('a confirmation that the URL is shared also covers later clusters', async (context) => {
+  const { open, run, path } = setUp(context);
+  await run({}, { dataDir: path('monday') });
+  const store = await open();
+  dismiss(await reported(store.client, /another cluster/));
+  await store.close();
+  await run({}, { dataDir: path('tuesday') });
+  const { client } = await open();
+  await client.produce(EVENT);
+  await untilBackedUp(client);
+  assert.equal(await backupFindings(client), '');
+});
+
 test('a successor reports the uploads that came after its restore', async (context) => {
   const { open, run, path, warned, replace } = setUp(context);
   await run();
@@ -196,6 +245,8 @@ test('a stream that is deleted during an outage is reported as incomplete, also 
   assert.equal(await warningsOf('idle'), '');
   const [{ streams }] = await listBackupHistories({ url });
   assert.equal(streams.flatMap(({ stream, confirmed }) => (confirmed ? [] : stream)).join(), 'orders');
+  const { code, stdout } = await callCli(['backups', 'verify', url]);
+  assert.deepEqual([code, stdout.trim().split('\n').at(-1)], [1, `${url} is incomplete`]);
   await warned(/"orders".*last events.*\n.*"people".*erasure/);
 });
 
