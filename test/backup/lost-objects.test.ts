@@ -114,7 +114,9 @@ for (const harm of ['missing', 'corrupt']) {
     const cluster = site.start();
     cluster.main.append('secret', 'b');
     await cluster.settle();
-    const streams = new Map([[cluster.main.incarnation, { counters: CounterSet.of([1]) }]]);
+    const streams = new Map([
+      [cluster.main.incarnation, { counters: CounterSet.of([1]), recurring: CounterSet.EMPTY }],
+    ]);
     await eraseInHistory(site.store, { history: cluster.clusterId, streams, purges: false, utcMs: () => site.nowMs });
     damage(site, harm, site.keys('delta').slice(0, 1));
     await cluster.settle();

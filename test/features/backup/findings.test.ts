@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { ScopedClock } from '../../../src/node/embedded/scoped-clock.js';
 import { DirectoryStore } from '../../../src/objects/directory-store.js';
 import { generateBackupKey } from '../../../src/objects/index.js';
 import { listBackupHistories, previewRestore, restoreFrom } from '../../../src/offline/index.js';
@@ -107,8 +108,10 @@ test('doctor tolerates a slow check, but warns if it hangs', async (context) => 
   await untilBackedUp(client);
   const resume = hangListings(context);
   const slow = await backupFindings(client);
-  const now = performance.now.bind(performance);
-  context.mock.method(performance, 'now', () => now() + 30_000);
+  const { nowMs } = ScopedClock.prototype;
+  context.mock.method(ScopedClock.prototype, 'nowMs', function () {
+    return nowMs.call(this) + 30_000;
+  });
   assert.match(await backupFindings(client).finally(resume), /^warning: .*not finished checking/);
   assert.equal(slow, '');
   await reported(client, /^$/);
