@@ -1,10 +1,19 @@
 import { LIMITS } from '../../base/index.js';
+import type { DeletedEnd } from '../../machine/cluster/index.js';
 import { Ancestry } from '../../machine/stream/index.js';
 import type { CatalogueCopy, LogTail } from '../../wire/index.js';
 import type { BackupGap } from '../model/chunk-builder.js';
 import type { BackupSource } from './backup-source.js';
+import { withEnd } from './deltas.js';
 import { type Bucket, HistoryObjects } from './history-objects.js';
-import { completeMsOf, gapsOfStream, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
+import {
+  byIncarnation,
+  completeMsOf,
+  gapsOfStream,
+  type HistoryState,
+  type StreamState,
+  tailOfStream,
+} from './history-state.js';
 import { damagesOf, type HistoryView, isSweptBefore, loadView } from './history-view.js';
 import { HistoryWriter, type UploadResult } from './history-writer.js';
 import {
@@ -107,6 +116,15 @@ export class ContinuousBackup {
     this.surveyedMs = Number.NEGATIVE_INFINITY;
     await this.writer.check(recorded);
     return this.writer.view.origin !== undefined;
+  }
+
+  /** Whether the history, as last read, lacks the end of one of these streams and does not show that yet. */
+  hasUnmarkedEnds(deleted: readonly DeletedEnd[]): boolean {
+    const stored = byIncarnation(this.writer.view.state);
+    return deleted.some((end) => {
+      const stream = stored.get(end.incarnation);
+      return stream !== undefined && withEnd(stream, end) !== stream;
+    });
   }
 
   /** Rejects if the bucket refuses an upload. */

@@ -60,6 +60,11 @@ export class UploadSession {
     return [...this.backup.warnings, ...this.storeWarnings];
   }
 
+  /** A deleted stream has no position that `check` could compare, so only an upload reveals what it lacks. */
+  get hasUnmarkedEnds(): boolean {
+    return this.backup.hasUnmarkedEnds(this.parts.cluster.backups.deleted ?? []);
+  }
+
   end(): void {
     this.ended.abort(new FlotillaError('CANCELLED', 'this node has stopped uploading'));
   }

@@ -206,7 +206,7 @@ export class Uploader {
       });
     });
     this.checkRequestedMs = undefined;
-    if (this.access !== 'working') await this.requestRound();
+    if (this.access !== 'working' || this.session?.hasUnmarkedEnds) await this.requestRound();
     if (this.session !== undefined && !this.isEnding) await this.maintain(this.session);
   }
 

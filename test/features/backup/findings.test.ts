@@ -159,6 +159,24 @@ test('doctor does not pass while the last upload is missing', async (context) =>
   assert.match(warnings.join(), /last events may be missing/);
 });
 
+test('doctor does not pass before the bucket shows that a deleted stream has lost its last upload', async (context) => {
+  const { open, path, url } = setUp(context);
+  const objects = () => readdirSync(path('bucket'), { recursive: true });
+  const { client } = await open(HOURLY);
+  for (const name of ['gone', 'other']) await client.createStream(name);
+  await client.forStream('gone').produce(EVENT);
+  // Each deletion starts an upload.
+  await client.deleteStream('other');
+  await untilBackedUp(client);
+  const kept = objects();
+  await client.forStream('gone').produce(EVENT);
+  await client.deleteStream('gone');
+  for (const name of objects()) if (!kept.includes(name)) rmSync(path(`bucket/${name}`));
+  await reported(client, /^$/);
+  const [{ streams }] = await listBackupHistories({ url });
+  assert.equal(streams.find(({ stream }) => stream === 'gone').confirmed, false);
+});
+
 test('a new URL with a new key, and a return to the old ones, cause no warning', async (context) => {
   const { run, url, warnings } = setUp(context);
   await run();
