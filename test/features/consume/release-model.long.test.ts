@@ -71,7 +71,7 @@ test('each rule holds and each job runs, or an error or a warning says otherwise
 
 const PLANTED = [
   ['migrate() adds no tags', KindSurvey, { tagsToAdd: () => [] }, /the rule was broken/],
-  ['a missing tag is not noticed', TagWatch, { isMissingFrom: () => false }, /a warning names migrate/],
+  ['a missing tag is not noticed', TagWatch, { gapAmong: () => undefined }, /a warning names migrate/],
   ['a new kind counts as history', PassedEvents, { beginsKind: () => false }, /a new kind was not delivered/],
 ] as const;
 
