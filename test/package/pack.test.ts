@@ -38,6 +38,7 @@ test('the package contains only the expected files', async () => {
     'CONTRIBUTING.md',
     'LICENSE',
     'README.md',
+    'SECURITY.md',
     'cli',
     'cluster-examples',
     'dist',
