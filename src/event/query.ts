@@ -51,7 +51,7 @@ export const ANY_NAMESPACE: NamespaceFilter = { prefixes: [''], matches: () => t
 /** Throws INVALID_ARGUMENT, which names the invalid term, such as `anyOf[1].tags[0]`. */
 export function compileQuery(terms: QueryTerms, names = TOP_LEVEL_NAMES): Query {
   const { types = [], tags = NO_TAGS, anyOf = [], exclude, ignoreCase } = terms;
-  if (needsVersion5(terms)) checkQuery(terms, names);
+  if (isQuery(terms)) checkQuery(terms, names);
   if (anyOf.length === 0) {
     const namespaces = compileNamespaces(terms, names);
     if (types.length + tags.length === 0) return { namespaces };
@@ -97,8 +97,11 @@ export function matchesItem(item: ItemMatcher, { namespace, type = '', tags = NO
   return item.tags.every((tag) => tags.includes(tag)) && item.namespaces.matches(namespace);
 }
 
-/** Whether the terms include any that nodes ignore before cluster version 5. */
-export function needsVersion5({ tags, anyOf, subtrees, templates }: QueryTerms): boolean {
+/**
+ * Whether the terms include tags, items, subtrees or templates, which nodes ignore before cluster version 5. The keys
+ * of stored snapshots depend on this result.
+ */
+export function isQuery({ tags, anyOf, subtrees, templates }: QueryTerms): boolean {
   return Boolean(tags?.length || anyOf?.length || subtrees?.length || templates?.length);
 }
 

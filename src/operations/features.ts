@@ -4,7 +4,7 @@ import {
   conditionNeedsVersion5,
   hasOccurrences,
   hasTags,
-  needsVersion5,
+  isQuery,
   type QueryTerms,
 } from '../event/index.js';
 
@@ -131,7 +131,7 @@ export const FEATURES = {
     version: VERSION_5,
     name: 'a filter with tags, anyOf, subtrees or templates',
     usedBy: ({ filter, settings, snapshotKey }: FilteredRequest) =>
-      needsVersion5(filter ?? settings?.filter ?? {}) || Boolean(snapshotKey && filter?.types?.length),
+      isQuery(filter ?? settings?.filter ?? {}) || Boolean(snapshotKey && filter?.types?.length),
   },
   scheduleStates: { version: VERSION_5, name: 'the state of a scheduled event' },
   snapshotAccounts: { version: VERSION_5, name: "recording a snapshot's account" },

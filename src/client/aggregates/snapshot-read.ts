@@ -1,4 +1,4 @@
-import { needsVersion5, parseEventId } from '../../event/index.js';
+import { isQuery, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
@@ -47,7 +47,7 @@ export class SnapshotRead<State> extends EventRead {
     const request = super.request();
     const { filter } = request;
     this.coverage.globs = filter?.globs ?? [];
-    this.coverage.filter = filter && (needsVersion5(filter) || filter.types.length > 0) ? filter : undefined;
+    this.coverage.filter = filter && (isQuery(filter) || filter.types.length > 0) ? filter : undefined;
     // Ask for a snapshot only on the first attempt. A resumed read keeps its original end, and another node's snapshot
     // might lie past that end.
     return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.key } : request;

@@ -8,7 +8,7 @@ import {
   type Event,
   hasOccurrences,
   hasTags,
-  needsVersion5,
+  isQuery,
   readBatch,
   writeBatchHeader,
 } from '../../event/index.js';
@@ -107,7 +107,7 @@ function requireRunnable<Response extends { projection: proto.Projection | undef
   response: Response,
 ): Response {
   const { name, filter = {} } = response.projection ?? {};
-  if (call.metadata(CLIENT_VERSION_HEADER) !== RELEASE_WITHOUT_TAGS || !needsVersion5(filter)) return response;
+  if (call.metadata(CLIENT_VERSION_HEADER) !== RELEASE_WITHOUT_TAGS || !isQuery(filter)) return response;
   throw new FlotillaError(
     'UPGRADE_NEEDED',
     `the filter of projection "${name}" requires a client of version 0.3.0 or later`,

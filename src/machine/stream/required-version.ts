@@ -2,8 +2,8 @@ import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../..
 import {
   hasOccurrences,
   hasTags,
+  isQuery,
   keysIn,
-  needsVersion5,
   originalDigestsIn,
   progressIn,
   savedBytesIn,
@@ -105,7 +105,7 @@ function hasVersion5Fields(content: object): boolean {
 /** Whether a channel, a projection, a consumer group or an update to one has a filter with the terms of version 5. */
 function hasQuery(content: object): boolean {
   const { filter, settings }: { filter?: StoredFilter; settings?: { filter?: StoredFilter } } = content;
-  return needsVersion5(filter ?? settings?.filter ?? {});
+  return isQuery(filter ?? settings?.filter ?? {});
 }
 
 /** Whether a projection, a consumer group or an update to either records a lease owner or a filter origin. */

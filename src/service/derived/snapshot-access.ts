@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
-import { isEmptyItem, needsVersion5 } from '../../event/index.js';
+import { isEmptyItem, isQuery } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
@@ -45,7 +45,7 @@ export function snapshotAccess(
   if (anyOf.length === 0 && isEmptyItem(filter))
     throw invalidArgument('globs: a snapshot requires at least one glob, or types, tags or anyOf');
   // Snapshots that 0.2.0 saved are identified by their globs.
-  const events = needsVersion5(filter) || types.length > 0 ? queryIdentityOf(filter) : globs;
+  const events = isQuery(filter) || types.length > 0 ? queryIdentityOf(filter) : globs;
   const identity = JSON.stringify([stream.group.incarnation, snapshotKey, events, readable?.globs.toSorted()]);
   return {
     key: createHash('sha256').update(identity).digest(),

@@ -1,7 +1,7 @@
 /** Creates a consumer group, or adapts an existing one to the release of the worker that is starting. */
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { checkedOrderRules, checkGroupName, needsVersion5, type OrderRule } from '../../event/index.js';
+import { checkedOrderRules, checkGroupName, isQuery, type OrderRule } from '../../event/index.js';
 import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -131,7 +131,7 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
   const { filter } = found.settings;
   const grown = changesFor(stream, found, request)?.settings.filter;
   if (grown === undefined) return undefined;
-  if (needsVersion5(grown)) await requireCluster(view()).requireFeature(FEATURES.growingGroups);
+  if (isQuery(grown)) await requireCluster(view()).requireFeature(FEATURES.growingGroups);
   // This search can take a while, so deliveries and other changes continue meanwhile.
   const newKinds = await findNewKinds(stream, { known, filter }, grown, request.definitions);
   await consumers.update(name, (group) => {

@@ -1,14 +1,7 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
-import {
-  checkChannelName,
-  type Event,
-  type EventId,
-  narrowed,
-  needsVersion5,
-  parseEventId,
-} from '../../event/index.js';
+import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import {
@@ -214,7 +207,7 @@ function isPartial(request: ReadRequest): boolean {
 
 function hasTerms(terms: FilterTerms): boolean {
   const { globs = [], exclude = [], types = [], where = [], ignoreCase = false } = terms;
-  return ignoreCase || needsVersion5(terms) || [globs, exclude, types, where].some(({ length }) => length > 0);
+  return ignoreCase || isQuery(terms) || [globs, exclude, types, where].some(({ length }) => length > 0);
 }
 
 function boundOf(id: string | undefined, included: boolean, field: string): EventBound | undefined {

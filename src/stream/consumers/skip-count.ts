@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { DEFAULT_GLOB, needsVersion5 } from '../../event/index.js';
+import { DEFAULT_GLOB, isQuery } from '../../event/index.js';
 import type { Ancestry, ConsumerGroup, StoredFilter } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
 import { openFilter } from './selected.js';
@@ -118,6 +118,6 @@ function estimateDeferred({ counters, firstDeferred, through }: Preview, passed:
 
 function isUnfiltered(filter: StoredFilter): boolean {
   const { globs, exclude, types, where } = filter;
-  if (needsVersion5(filter)) return false;
+  if (isQuery(filter)) return false;
   return globs.every((glob) => glob === DEFAULT_GLOB) && exclude.length + types.length + where.length === 0;
 }
