@@ -273,7 +273,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /**
    * Returns an {@link Aggregate} that folds the events of a namespace subtree, of globs or of a query into a state.
    * @example
-   * const account = client.aggregate('/accounts/ann', 0, (sum, event) => sum + Number(event.json()));
+   * const account = client.aggregate('/accounts/ann', 0, (sum, event) => sum + Number(event.value()));
    */
   aggregate<State>(
     of: AggregateScope,
@@ -443,7 +443,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * without gaps or duplicates. The iterator throws a FlotillaError if the read is rejected (invalid glob, unknown
    * position) or makes no progress for `timeoutMs`.
    * @example
-   * for await (const event of client.read({ glob: '/orders/*' })) console.log(event.id, event.json());
+   * for await (const event of client.read({ glob: '/orders/*' })) console.log(event.id, event.value());
    */
   read(options: ReadOptions = {}): EventIterator {
     const stop = new AbortController();

@@ -179,7 +179,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    * @example
    * await shop.import('orders', async function* (cursor) {
    *   for await (const { id, data, at } of rowsAfter(cursor))
-   *     yield { cursor: id, event: shop.event('/orders/{id}/placed', { id }, data, { occurredAt: at }) };
+   *     yield { cursor: id, event: events.event('/orders/{id}/placed', { id }, data, { occurredAt: at }) };
    * });
    */
   import<Cursor = string>(
