@@ -70,7 +70,6 @@ const OWNERS = {
   aws4fetch: 'src/objects',
   '@rgrove/parse-xml': 'src/objects',
   ws: 'src/http',
-  rapidoc: 'src/http',
   pino: 'src/telemetry',
   'prom-client': 'src/telemetry',
   tinypool: 'src/node',

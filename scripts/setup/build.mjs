@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
+  copyFileSync,
   existsSync,
   lstatSync,
   mkdirSync,
@@ -14,7 +15,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const SOURCES = ['src', 'cli', 'web'];
@@ -51,6 +52,7 @@ export async function build(root) {
   const builtFrom = fingerprint(root);
   await transpile(root, made);
   await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
+  copyApiExplorer(root, made);
   shareClient(made, 'js');
   await bundleNode(root, made);
   writeFileSync(join(made, '.built-from'), builtFrom);
@@ -137,6 +139,17 @@ async function bundleConsole(root, made) {
     format: 'esm',
     target: 'es2023',
   });
+}
+
+/**
+ * Copies the one script of RapiDoc that /v1/docs needs, with its licenses, so that users do not install the package.
+ * @param {string} root
+ * @param {string} made
+ */
+function copyApiExplorer(root, made) {
+  mkdirSync(join(made, 'rapidoc'));
+  for (const path of ['dist/rapidoc-min.js', 'dist/rapidoc-min.js.LICENSE.txt', 'LICENSE.txt'])
+    copyFileSync(join(root, 'node_modules/rapidoc', path), join(made, 'rapidoc', basename(path)));
 }
 
 /**

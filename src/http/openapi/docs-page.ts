@@ -1,5 +1,4 @@
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { packageFile } from '../../rpc/server.js';
 import type { Route, RouteResponse } from '../routes/route.js';
 
@@ -47,7 +46,7 @@ export function docsRoutes(): Route[] {
   const script = async (): Promise<RouteResponse> => ({
     status: 200,
     contentType: 'text/javascript; charset=utf-8',
-    body: SELECT_SERVER + (await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8')),
+    body: SELECT_SERVER + (await readFile(packageFile('dist/rapidoc/rapidoc-min.js'), 'utf8')),
   });
   const protocol = async (): Promise<RouteResponse> =>
     page(await readFile(packageFile('proto/reference.html'), 'utf8'));
