@@ -6,7 +6,8 @@ import { note, printResult, tableOf, warn } from '../io/output.js';
 import { settingsFor } from './permission-options.js';
 
 export const REVOCATION_HELP = `The account's webhooks keep delivering unless you pause them. The command lists
-them and, on a terminal, offers to pause them.`;
+them and, on a terminal, offers to pause them. It also lists the account's
+recurring schedules, which stop until another account sets them.`;
 
 /** Adds the flags and the action that `key revoke` and `user delete` share. */
 export function addRevocation(
@@ -20,15 +21,22 @@ export function addRevocation(
     .action(async (name: string) => {
       const settings = settingsFor(command, name);
       const options = { webhooks: settings.flag('pause-webhooks') ? 'pause' : 'list' } as const;
-      const { webhooks, uncheckedStreams } = await withClient(settings, ({ access }) => revoke(access, name, options));
+      const { webhooks, schedules, uncheckedStreams } = await withClient(settings, ({ access }) =>
+        revoke(access, name, options),
+      );
       const isUnchecked = uncheckedStreams.length > 0;
       if (isUnchecked)
-        warn(`check the webhooks of these streams, which did not answer: ${uncheckedStreams.join(', ')}`);
+        warn(`check the webhooks and schedules of these streams, which did not answer: ${uncheckedStreams.join(', ')}`);
       if (settings.flag('json')) {
         const remains = { ...(webhooks.length > 0 && { webhooks }), ...(isUnchecked && { uncheckedStreams }) };
-        return await printResult({ name, deleted: true, ...remains });
+        return await printResult({ name, deleted: true, ...remains, ...(schedules && { schedules }) });
       }
       await printResult(`${done} ${name}\n`);
+      if (schedules !== undefined) {
+        const stopped = schedules.map((each) => [each.stream, each.name, 'paused']);
+        await printResult(`\n${tableOf([['STREAM', 'SCHEDULE', 'STATE'], ...stopped])}`);
+        note('its recurring schedules have stopped; to continue them, set them again with another account');
+      }
       if (webhooks.length === 0) return;
       const rows = webhooks.map((each) => [each.stream, each.name, each.paused ? 'paused' : 'running', each.url]);
       await printResult(`\n${tableOf([['STREAM', 'WEBHOOK', 'STATE', 'URL'], ...rows])}`);

@@ -26,6 +26,8 @@ export const SCHEDULE_LIMITS = {
   recurringEventBytes: 16 * 1024,
   /** The events of all of a stream's schedules. */
   recurringBytes: 1024 * 1024,
+  /** Each of the two reserves for accounts with `manage` adds this share to a stream's schedules and bytes. */
+  recurringReserveShare: 1 / 8,
   /** The occurrences that share a log record. */
   recurringRuns: 256,
 } as const;

@@ -3,6 +3,10 @@
  * keeps its meaning, because programs recognize and disable warnings by it.
  */
 export const WARNINGS = {
+  FLOTILLA_AMBIGUOUS_CRON: {
+    cause: 'Quartz, Spring or Amazon EventBridge would run the expression of a recurring schedule at other times.',
+    remedy: 'Use the [explicit form](../guides/recurring-jobs.md#expressions-from-other-schedulers).',
+  },
   FLOTILLA_BACKUP_AT_RISK: {
     cause:
       'The continuous backup of an embedded store is in a state that may be unintended. For example, a store that ' +
@@ -194,6 +198,10 @@ export const WARNINGS = {
   FLOTILLA_ROUNDED_NUMBERS: {
     cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
     remedy: 'Import large integers as strings.',
+  },
+  FLOTILLA_SCHEDULE_RATE: {
+    cause: "An account's recurring schedules in a stream append more than its rate limit, which does not slow them.",
+    remedy: 'Run them less often, or set them with an account that has a higher limit.',
   },
   FLOTILLA_SCHEMA_KEYWORD: {
     cause: 'A JSON Schema has an unknown keyword that is close to a known one, such as `requried`. It has no effect.',

@@ -54,9 +54,11 @@ export interface RevocationOptions extends CallOptions {
   readonly webhooks: 'list' | 'pause';
 }
 
-/** The webhooks that remain after an API key is revoked or a user is deleted. */
+/** The webhooks and schedules that remain after an API key is revoked or a user is deleted. */
 export interface Revocation {
   readonly webhooks: readonly AccountWebhook[];
+  /** The account's recurring schedules, which are paused until another account sets them. Absent if it had none. */
+  readonly schedules?: readonly { readonly stream: string; readonly name: string }[];
   /** Streams that did not respond in time. They may have more webhooks, which may still be running. */
   readonly uncheckedStreams: readonly string[];
 }
@@ -359,12 +361,12 @@ async function removeAccount(
   const signal = signalOf(options, checkRevocation);
   const mode = wordOf(options.webhooks, ['list', 'pause'], 'webhooks');
   const pauseWebhooks = mode === 'pause';
-  const { webhooks, uncheckedStreams } = await callWithRetry(
+  const { webhooks, schedules, uncheckedStreams } = await callWithRetry(
     context,
     ACCESS,
     method,
     { name, pauseWebhooks },
     { signal },
   );
-  return mode === undefined ? undefined : { webhooks, uncheckedStreams };
+  return mode === undefined ? undefined : { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };
 }

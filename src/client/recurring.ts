@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, type RecurringPause } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, type RecurringPause, resetsTimeZone } from '../base/index.js';
 import { checkRecurringName } from '../event/index.js';
 import {
   newEventFromJson,
@@ -72,7 +72,8 @@ export class RecurringSchedule<Input = EventInput> {
 
   /**
    * Creates or replaces the schedule, and makes the caller its owner. The next run moves only if the timing changes, so
-   * an application can call this at every start.
+   * an application can call this at every start. If the owner has `manage` and the caller does not, the owner stays,
+   * and a change rejects with PERMISSION_DENIED.
    *
    * @example
    * await client.recurring('nightly').set({ cron: '30 2 * * *', event: { namespace: '/reports/due' } });
@@ -87,7 +88,7 @@ export class RecurringSchedule<Input = EventInput> {
     const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
     const signal = signalOf(options);
     const response = await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
-    if (request.cron && !request.timeZone) warnIfZoneWasReset(request, response.previousTimeZone);
+    emitWarnings(request, response);
     return infoOf(response);
   }
 
@@ -165,8 +166,12 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
   });
 }
 
-function warnIfZoneWasReset({ stream, name }: proto.GetRecurringRequest, previous: string): void {
-  if (previous === '' || /^(etc\/)?(utc|gmt)$/i.test(previous)) return;
+function emitWarnings(request: proto.SetRecurringRequest, response: proto.SetRecurringResponse): void {
+  const { stream, name } = request;
+  const { cronWarning, rateWarning, previousTimeZone: previous } = response;
+  if (cronWarning) warnOnce('FLOTILLA_AMBIGUOUS_CRON', `schedule "${name}" in stream ${stream}: ${cronWarning}`);
+  if (rateWarning) warnOnce('FLOTILLA_SCHEDULE_RATE', `in stream ${stream}, ${rateWarning}`);
+  if (!resetsTimeZone(request, previous)) return;
   warnOnce(
     'FLOTILLA_TIME_ZONE_RESET',
     `the time zone of the schedule "${name}" in stream ${stream} changed from ${previous} to UTC; ` +

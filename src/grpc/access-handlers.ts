@@ -45,8 +45,8 @@ export function accessHandlers(
   };
 }
 
-function revocationToProto({ webhooks, uncheckedStreams }: Revocation): proto.RevokeApiKeyResponse {
-  return { webhooks: [...webhooks], uncheckedStreams: [...uncheckedStreams] };
+function revocationToProto({ webhooks, schedules = [], uncheckedStreams }: Revocation): proto.RevokeApiKeyResponse {
+  return { webhooks: [...webhooks], schedules: [...schedules], uncheckedStreams: [...uncheckedStreams] };
 }
 
 /** Strips the port from IP:PORT. */

@@ -10,7 +10,8 @@ export function recurringHandlers({ recurring }: Service): Handlers<typeof proto
       const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
       const request = { stream, name, ...timing, event: event && newEventFromProto(event, 'event') };
       const status = await recurring.set(caller, request);
-      return { schedule: toProto(status), previousTimeZone: status.previousTimeZone ?? '' };
+      const { previousTimeZone = '', cronWarning = '', rateWarning = '' } = status;
+      return { schedule: toProto(status), previousTimeZone, cronWarning, rateWarning };
     },
     getRecurring: async (request, { caller }) => ({ schedule: toProto(await recurring.show(caller, request)) }),
     listRecurring: async ({ stream, ...page }, { caller }) => {

@@ -155,10 +155,10 @@ export class Service {
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
     this.schedule = new ScheduleUseCases(dispatcher, readResources, tokens.keys?.cursors);
-    this.recurring = new RecurringUseCases(dispatcher, limits);
+    this.recurring = new RecurringUseCases(dispatcher, limits, isSecured);
     this.projections = new ProjectionUseCases(dispatcher, { view: versionView, isSecured, storeRun: options.storeRun });
     this.webhooks = new WebhookUseCases(dispatcher, isSecured);
-    const revocations = new Revocations(view, this.webhooks);
+    const revocations = new Revocations(view, this.webhooks, this.recurring);
     this.clientEndpoint = options.clientEndpoint;
     this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });
     this.catalogueBackup = new CatalogueBackup(view);

@@ -22,14 +22,15 @@ export function revocationQueryOf(values: Values): { pauseWebhooks?: boolean } {
   return values.text('pauseWebhooks') === '' ? {} : { pauseWebhooks: true };
 }
 
-/** A dialog that lists the webhooks of a removed account. The card owns it, because the account's table row is gone. */
+/** Lists a removed account's webhooks and schedules. The card owns the dialog, because the account's row is gone. */
 export function useRevocationDialog(): [dialog: VNode | undefined, onRevoked: OnRevoked] {
   const [shown, setShown] = useState<Revocation & { account: string }>();
   const onRevoked: OnRevoked = (account, revocation) => {
-    if (revocation.webhooks || revocation.uncheckedStreams) setShown({ account, ...revocation });
+    if (revocation.webhooks || revocation.schedules || revocation.uncheckedStreams)
+      setShown({ account, ...revocation });
   };
   if (shown === undefined) return [undefined, onRevoked];
-  const { account, webhooks, uncheckedStreams } = shown;
+  const { account, webhooks, schedules, uncheckedStreams } = shown;
   const close = (): void => setShown(undefined);
   const pause = async ({ stream, name }: AccountWebhook): Promise<string> => {
     await api.POST('/v1/streams/{stream}/webhooks/{name}/pause', { params: { path: { stream, name } } });
@@ -47,8 +48,14 @@ export function useRevocationDialog(): [dialog: VNode | undefined, onRevoked: On
     },
   ];
   const dialog = (
-    <Dialog title={`Webhooks of ${account}`} onClose={close}>
-      <p>Webhooks keep delivering until you pause them.</p>
+    <Dialog title={`${schedules ? 'Schedules and webhooks' : 'Webhooks'} of ${account}`} onClose={close}>
+      {schedules && (
+        <Banner tone="warning">
+          These recurring schedules are paused until another account sets them:{' '}
+          {schedules.map(({ stream, name }) => `${stream} / ${name}`).join(', ')}
+        </Banner>
+      )}
+      {(webhooks || uncheckedStreams) && <p>Webhooks keep delivering until you pause them.</p>}
       {uncheckedStreams && (
         <Banner tone="warning">
           These streams did not answer, so check their webhooks: {uncheckedStreams.join(', ')}

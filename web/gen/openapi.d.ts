@@ -5224,6 +5224,10 @@ export interface operations {
                             url: string;
                             paused: boolean;
                         }[];
+                        schedules?: {
+                            stream: string;
+                            name: string;
+                        }[];
                         uncheckedStreams?: string[];
                     };
                 };
@@ -5425,6 +5429,10 @@ export interface operations {
                             name: string;
                             url: string;
                             paused: boolean;
+                        }[];
+                        schedules?: {
+                            stream: string;
+                            name: string;
                         }[];
                         uncheckedStreams?: string[];
                     };

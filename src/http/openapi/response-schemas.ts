@@ -298,6 +298,7 @@ export const REVOCATION = object(
   {},
   {
     webhooks: listOf(object({ stream: TEXT, name: TEXT, url: TEXT, paused: FLAG })),
+    schedules: listOf(object({ stream: TEXT, name: text('a recurring schedule that has stopped') })),
     uncheckedStreams: listOf(text('a stream that did not answer in time, and may have further webhooks')),
   },
 );

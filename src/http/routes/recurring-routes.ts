@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, resetsTimeZone } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { RecurringStatus, Service } from '../../service/index.js';
 import { newEventFromJson, untimedEventToJson, valueText } from '../../wire/index.js';
@@ -52,10 +52,15 @@ export function recurringRoutes({ recurring }: Service): Route[] {
         response: responses.RECURRING_SCHEDULE,
         body: { [JSON_TYPE]: SCHEDULE },
       },
-      async ({ caller, names, body }) => {
+      async ({ caller, names, body, warn }) => {
         const { value, text } = await body.jsonWithText(SCHEDULE);
         const event = newEventFromJson(valueText(text, 'event') ?? '', 'event');
-        return scheduleToJson(await recurring.set(caller, { ...names, ...value, event }));
+        const result = await recurring.set(caller, { ...names, ...value, event });
+        if (resetsTimeZone(value, result.previousTimeZone))
+          warn('the time zone of the schedule changed to UTC; to restore it, set the schedule again with timeZone');
+        warn(result.cronWarning);
+        warn(result.rateWarning);
+        return scheduleToJson(result);
       },
     ),
     apiRoute(

@@ -1,23 +1,26 @@
 import { type Finding, RECURRING_PAUSES, shellCommand } from '../../base/index.js';
-import type { Stream } from '../../stream/index.js';
+import { type Stream, timingRefusalOf } from '../../stream/index.js';
 
 const OVERDUE_MS = 60_000;
+const NAMES_MAX = 20;
 
-/** Reports the recurring schedules that have stopped without being asked to, with one finding for each cause. */
+/** Reports the recurring schedules that have stopped unasked or may run at wrong times, with one finding per cause. */
 export function checkRecurring(stream: string, { recurring, group }: Stream): Finding[] {
   const nowMs = group.time.now()?.earliestMs ?? 0;
-  const affected = new Map<string, { readonly name: string; readonly command: string; count: number }>();
+  const affected = new Map<string, { readonly names: string[]; readonly command: string }>();
   const add = (
     problem: string,
     name: string,
     command = shellCommand`flotilla recurring list --stream ${stream}`,
   ): void => {
-    const found = affected.get(problem) ?? { name, command, count: 0 };
-    found.count++;
+    const found = affected.get(problem) ?? { names: [], command };
+    found.names.push(name);
     affected.set(problem, found);
   };
   for (const schedule of recurring.all) {
-    const { name, nextMs, last } = schedule;
+    const { name, nextMs, last, timing } = schedule;
+    const refusal = timingRefusalOf(timing);
+    if (refusal !== undefined) add(`may run at the wrong times, and would be refused if it were new: ${refusal}`, name);
     const pause = recurring.pauseOf(schedule);
     if (pause === 'manual') continue;
     const resume =
@@ -27,11 +30,17 @@ export function checkRecurring(stream: string, { recurring, group }: Stream): Fi
     else if (nowMs > 0 && (last?.occurredMs ?? 0) > nowMs + OVERDUE_MS)
       add('last ran at a future time, because the clocks were wrong; delete it and set it again', name);
   }
-  return Array.from(affected, ([problem, { name, command, count }]) => ({
+  return Array.from(affected, ([problem, { names, command }]) => ({
     check: 'recurring',
     severity: 'warning',
     stream,
-    evidence: `recurring schedule "${name}"${count > 1 ? ` (and ${count - 1} more)` : ''} ${problem}`,
+    evidence: `recurring schedule ${listed(names)} ${problem}`,
     command,
   }));
+}
+
+function listed(names: readonly string[]): string {
+  const [first = '', ...others] = names.slice(0, NAMES_MAX).map((name) => `"${name}"`);
+  if (names.length > NAMES_MAX) others.push(`${names.length - NAMES_MAX} more`);
+  return others.length === 0 ? first : `${first} (and ${others.join(', ')})`;
 }

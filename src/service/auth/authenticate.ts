@@ -93,7 +93,8 @@ function holderOf(token: string, { apiKeys, users }: Accounts, tokens: TokenKeys
   if (holder?.account?.fingerprint !== fpr)
     throw invalidToken('the API key or password used to create this token is no longer valid');
   const expiresMs = Math.min(exp * 1000, holder.expiresMs ?? Number.POSITIVE_INFINITY);
-  return { ...holder, permissions: may?.map(knownPermission) ?? holder.permissions, expiresMs };
+  const isDelegated = kind === 'key' || may !== undefined;
+  return { isDelegated, ...holder, permissions: may?.map(knownPermission) ?? holder.permissions, expiresMs };
 }
 
 export function subjectOf({ kind, name }: Account): string {

@@ -1,8 +1,9 @@
-import { type Account, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
+import type { RecurringUseCases } from '../groups/recurring.js';
 import type { AccountWebhook, WebhookUseCases } from '../groups/webhooks.js';
-import { type AccountRef, currentRef } from './account-ref.js';
+import { type AccountRef, accountOf, currentRef } from './account-ref.js';
 import { uncounted } from './authorize.js';
 
 export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
@@ -14,18 +15,31 @@ export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
 export interface Revocation {
   /** The webhooks that the account created, or whose URL it changed last. */
   readonly webhooks: readonly AccountWebhook[];
+  /** @internal The recurring schedules that have lost their owner. */
+  readonly schedules?: readonly AccountSchedule[];
   /** Streams that did not respond in time. They may have more webhooks that are still running. */
   readonly uncheckedStreams: readonly string[];
 }
 
-/** Removes an account, and then finds its webhooks in all streams. */
+interface AccountSchedule {
+  readonly stream: string;
+  readonly name: string;
+}
+
+/** Removes an account, and then finds its webhooks and recurring schedules in all streams. */
 export class Revocations {
   private readonly view: VersionView;
   private readonly webhooks: Pick<WebhookUseCases, 'ofAccount'>;
+  private readonly recurring: Pick<RecurringUseCases, 'list'>;
 
-  constructor(view: VersionView, webhooks: Pick<WebhookUseCases, 'ofAccount'>) {
+  constructor(
+    view: VersionView,
+    webhooks: Pick<WebhookUseCases, 'ofAccount'>,
+    recurring: Pick<RecurringUseCases, 'list'>,
+  ) {
     this.view = view;
     this.webhooks = webhooks;
+    this.recurring = recurring;
   }
 
   /** `remove` runs before any stream is queried, so that an unavailable stream cannot delay or prevent it. */
@@ -45,6 +59,7 @@ export class Revocations {
 
   private async search(caller: Caller, streams: string[], account: AccountRef, pause: boolean): Promise<Revocation> {
     const found = new Map<string, readonly AccountWebhook[]>();
+    const stopped = new Map<string, readonly AccountSchedule[]>();
     const late = new AbortController();
     const pending = streams.values();
     const work = async (): Promise<void> => {
@@ -52,9 +67,11 @@ export class Revocations {
         if (late.signal.aborted) return;
         try {
           found.set(stream, await this.webhooks.ofAccount(caller, { stream, account, pause }, late.signal));
+          stopped.set(stream, await this.schedulesOf(caller, stream, account, late.signal));
         } catch (error) {
           // The account is already removed, so the call must not fail.
-          if (error instanceof FlotillaError && error.code === 'NOT_FOUND') found.set(stream, []);
+          ignoreFailure(error);
+          if (error instanceof FlotillaError && error.code === 'NOT_FOUND') stopped.set(stream, []);
         }
       }
     };
@@ -68,7 +85,21 @@ export class Revocations {
     late.abort();
     return {
       webhooks: streams.flatMap((stream) => found.get(stream) ?? []),
-      uncheckedStreams: streams.filter((stream) => !found.has(stream)),
+      schedules: streams.flatMap((stream) => stopped.get(stream) ?? []),
+      uncheckedStreams: streams.filter((stream) => !stopped.has(stream)),
     };
+  }
+
+  private async schedulesOf(
+    { principal }: Caller,
+    stream: string,
+    ref: AccountRef,
+    signal: AbortSignal,
+  ): Promise<AccountSchedule[]> {
+    const account = accountOf(ref);
+    if (account === undefined || !this.view().cluster?.has(FEATURES.recurring)) return [];
+    // An administrator of accounts may lack `read`, and learns only the names.
+    const all = await this.recurring.list(unrestricted(principal), { stream }, signal);
+    return all.filter(({ owner }) => owner === `${account.kind}:${account.name}`).map(({ name }) => ({ stream, name }));
   }
 }

@@ -1,5 +1,4 @@
-import { isDeepStrictEqual } from 'node:util';
-import { type Caller, FlotillaError, invalidArgument, knownPermission, type RecurringPause } from '../../base/index.js';
+import { formatRateLimit, invalidArgument, type RateLimit, type RecurringPause } from '../../base/index.js';
 import {
   checkNewEvent,
   checkRecurringName,
@@ -10,17 +9,20 @@ import {
 import type { RecurringSchedule } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import {
+  cronWarningOf,
+  exceedsRateLimit,
   parseRecurringEvent,
   type RecurringDefinition,
   type RecurringTarget,
   type Stream,
+  timingRefusalOf,
 } from '../../stream/index.js';
-import { accountOf, accountRefOf, findAccount, isSameAccount } from '../auth/account-ref.js';
+import { accountOf, isSameAccount } from '../auth/account-ref.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
-import { isPermitted, namespacesFor, requireWithin, uncounted } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
+import { requireWithin } from '../auth/authorize.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
+import { RecurringAccess } from './recurring-access.js';
 
 interface Named {
   readonly stream: string;
@@ -29,6 +31,19 @@ interface Named {
 
 interface SetRequest extends Named, Omit<RecurringDefinition, 'event'> {
   readonly event: NewEvent | undefined;
+}
+
+/** What only the receiving node knows about the caller. A node of 0.4.0 does not send it. */
+interface CallerFacts {
+  readonly isDelegated?: boolean | undefined;
+  readonly appendLimits?: readonly RateLimit[] | undefined;
+}
+
+/** See `SetRecurringResponse` in recurring_service.proto. */
+interface SetResult extends RecurringStatus {
+  readonly previousTimeZone: string | undefined;
+  readonly cronWarning: string | undefined;
+  readonly rateWarning: string | undefined;
 }
 
 type Control = 'pause' | 'resume' | 'delete';
@@ -46,7 +61,7 @@ export interface RecurringStatus extends Omit<RecurringDefinition, 'event'> {
 
 /** Manages recurring schedules. Permissions apply to the namespace of a schedule's event. */
 export class RecurringUseCases {
-  readonly set: Call<SetRequest, RecurringStatus & { readonly previousTimeZone: string | undefined }>;
+  readonly set: Call<SetRequest, SetResult>;
   readonly show: Call<Named, RecurringStatus>;
   readonly list: Call<{ readonly stream: string }, RecurringStatus[]>;
   readonly pause: Call<Named, void>;
@@ -54,28 +69,18 @@ export class RecurringUseCases {
   readonly delete: Call<Named, void>;
   readonly trigger: Call<Named, Receipt>;
 
-  constructor(dispatcher: Dispatcher, limits: EventLimits) {
-    this.set = metered(
-      dispatcher.register(OPERATIONS.setRecurring, async (context, request: SetRequest) => {
-        const { stream, scope } = context;
-        const target = targetOf(context, request);
-        const { event } = request;
-        if (event === undefined) throw invalidArgument('event: is required');
-        if (event.namespace === '') throw invalidArgument('event.namespace: must not be empty');
-        checkNewEvent(event, limits, 'event');
-        if (scope !== undefined) requireWithin(scope, [event.namespace]);
-        const findOwner = () => requireLastingPermission(context, event.namespace).then(() => ownerOf(context));
-        const previous = stream.recurring.all.find((each) => each.name === target.name && target.isAccessible(each));
-        const schedule = await stream.recurring.set(target, { ...request, event }, findOwner);
-        const previousTimeZone = previous && 'timeZone' in previous.timing ? previous.timing.timeZone : undefined;
-        return { ...statusOf(stream, schedule), previousTimeZone };
-      }),
+  constructor(dispatcher: Dispatcher, limits: EventLimits, isSecured: boolean) {
+    const set = dispatcher.register(OPERATIONS.setRecurring, (context, request: SetRequest & CallerFacts) =>
+      setSchedule(context, request, limits, isSecured),
     );
+    this.set = metered(withCallerFacts(set));
     this.show = dispatcher.register(OPERATIONS.getRecurring, (context, request: Named) =>
       statusOf(context.stream, context.stream.recurring.get(targetOf(context, request))),
     );
     this.list = dispatcher.register(OPERATIONS.listRecurring, (context) =>
-      context.stream.recurring.all.filter(accessOf(context)).map((each) => statusOf(context.stream, each)),
+      context.stream.recurring.all
+        .filter(new RecurringAccess(context).isAccessible)
+        .map((each) => statusOf(context.stream, each)),
     );
     this.trigger = metered(
       dispatcher.register(OPERATIONS.triggerRecurring, async (context, request: Named) =>
@@ -89,11 +94,12 @@ export class RecurringUseCases {
     );
     const register = (control: Control): Call<Named, void> =>
       appendOrManage(
-        dispatcher.register(OPERATIONS[`${control}Recurring`], async (context, request: Named) => {
-          const target = targetOf(context, request);
-          await requireLastingPermission(context, context.stream.recurring.get(target).event?.namespace);
-          await context.stream.recurring[control](target);
-        }),
+        withCallerFacts(
+          dispatcher.register(OPERATIONS[`${control}Recurring`], (context, request: Named & CallerFacts) => {
+            const { requireControl } = new RecurringAccess(context, request.isDelegated);
+            return context.stream.recurring[control]({ requireControl, ...targetOf(context, request) });
+          }),
+        ),
         (caller, { stream, name }, signal) => asManager(caller, { stream, name, control }, signal),
       );
     this.pause = register('pause');
@@ -110,36 +116,56 @@ function metered<Request, Response>(call: Call<Request, Response>): Call<Request
   };
 }
 
-function ownerOf({ caller, view }: StreamContext): string {
-  return accountRefOf(caller, requireCluster(view()).state);
+function withCallerFacts<Request, Response>(call: Call<Request & CallerFacts, Response>): Call<Request, Response> {
+  return (caller, request, signal) =>
+    call(caller, { ...request, isDelegated: caller.isDelegated, appendLimits: caller.meter?.appendLimits?.() }, signal);
 }
 
-/** A token that was narrowed for a browser must not keep appending after it has expired. */
-async function requireLastingPermission(context: StreamContext, namespace = ''): Promise<void> {
-  const { caller, view, streamName } = context;
-  const owner = ownerOf(context);
-  if (accountOf(owner) === undefined) return;
-  const mayManage = isPermitted(caller, 'manage', streamName);
-  if (mayManage && namespacesFor(uncounted(caller), 'manage', streamName)?.matches(namespace) !== false) return;
-  const cluster = requireCluster(view());
-  if (findAccount(owner, cluster.state) === undefined) await cluster.group.confirmReadIndex();
-  const permissionsOf = (holder?: Pick<Caller, 'permissions'>) => holder?.permissions.map(knownPermission);
-  if (isDeepStrictEqual(permissionsOf(caller), permissionsOf(findAccount(owner, cluster.state)))) return;
-  throw new FlotillaError(
-    'PERMISSION_DENIED',
-    'a token with reduced permissions needs manage to change a recurring schedule, which outlives it; use an API key',
+async function setSchedule(
+  context: StreamContext,
+  request: SetRequest & CallerFacts,
+  limits: EventLimits,
+  isSecured: boolean,
+): Promise<SetResult> {
+  const { stream, scope } = context;
+  const target = targetOf(context, request);
+  const { event, isDelegated, appendLimits = [] } = request;
+  if (event === undefined) throw invalidArgument('event: is required');
+  if (event.namespace === '') throw invalidArgument('event.namespace: must not be empty');
+  checkNewEvent(event, limits, 'event');
+  if (scope !== undefined) requireWithin(scope, [event.namespace]);
+  const access = new RecurringAccess(context, isDelegated);
+  const { before, after } = await stream.recurring.set(
+    target,
+    { ...request, event },
+    {
+      findOwner: (stored, isUnchanged) => access.ownerAfterSet(event.namespace, stored, isUnchanged),
+      reserves: isSecured ? access.reservesFor(event.namespace) : 0,
+    },
   );
+  return {
+    ...statusOf(stream, after),
+    previousTimeZone: before && 'timeZone' in before.timing ? before.timing.timeZone : undefined,
+    cronWarning: timingRefusalOf(after.timing) ?? cronWarningOf(after.timing),
+    rateWarning: rateWarningOf(stream, access.account, appendLimits),
+  };
 }
 
-function accessOf(context: StreamContext): RecurringTarget['isAccessible'] {
-  const { scope } = context;
-  if (scope === undefined) return () => true;
-  return ({ event, owner }) => (event ? scope.matches(event.namespace) : isSameAccount(owner, ownerOf(context)));
+function rateWarningOf({ recurring }: Stream, account: string, limits: readonly RateLimit[]): string | undefined {
+  if (limits.length === 0) return undefined;
+  const owned = recurring.all.filter(({ owner, isPaused }) => !isPaused && isSameAccount(owner, account));
+  const timings = owned.map(({ timing }) => timing);
+  const exceeded = limits.find((limit) => exceedsRateLimit(timings, limit));
+  if (exceeded === undefined) return undefined;
+  return (
+    `the caller's recurring schedules append more than its rate limit ${formatRateLimit(exceeded)}, ` +
+    'which does not slow them down; run them less often, or use an account with a higher limit'
+  );
 }
 
 function targetOf(context: StreamContext, { name }: Named): RecurringTarget {
   checkRecurringName(name, 'name');
-  return { name, isAccessible: accessOf(context) };
+  return { name, isAccessible: new RecurringAccess(context).isAccessible };
 }
 
 function statusOf({ recurring }: Stream, schedule: RecurringSchedule): RecurringStatus {

@@ -2,6 +2,7 @@ import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { RecurringEvent, RecurringSchedule, Timing } from '../../machine/stream/index.js';
 import { newEventFromJson, untimedEventToJson } from '../../wire/index.js';
+import { withClosedSteps } from './dialects.js';
 
 export interface RecurringDefinition {
   readonly cron?: string | undefined;
@@ -15,8 +16,9 @@ export function timingOf({ cron, timeZone, everyMs }: RecurringDefinition): Timi
   const { recurringCronLength, recurringEveryMsMin, delayMsMax } = LIMITS;
   if (cron !== undefined) {
     if (everyMs !== undefined) throw invalidArgument('everyMs: cannot be combined with cron');
-    if (cron.length > recurringCronLength) throw invalidArgument(`cron: exceeds ${recurringCronLength} characters`);
-    return { cron: cron.trim().split(/\s+/).join(' '), timeZone: timeZone ?? 'UTC' };
+    const text = cron.length > recurringCronLength ? cron : withClosedSteps(cron.trim().split(/\s+/).join(' '));
+    if (text.length > recurringCronLength) throw invalidArgument(`cron: exceeds ${recurringCronLength} characters`);
+    return { cron: text, timeZone: timeZone ?? 'UTC' };
   }
   if (everyMs === undefined) throw invalidArgument('cron: specify either cron or everyMs');
   if (timeZone !== undefined) throw invalidArgument('timeZone: applies only to cron, not to a fixed interval');
@@ -40,10 +42,18 @@ export function parseRecurringEvent({ json }: RecurringEvent): NewEvent {
 }
 
 /** Throws LIMIT_REACHED unless a schedule with this event fits beside the others. Every checkpoint holds them all. */
-export function requireRoom(others: readonly RecurringSchedule[], event: RecurringEvent): void {
-  const { recurringSchedules, recurringBytes } = LIMITS;
-  const bytes = others.reduce((sum, each) => sum + bytesOf(each.event), bytesOf(event));
-  if (others.length < recurringSchedules && bytes <= recurringBytes) return;
+export function requireRoom(
+  all: readonly RecurringSchedule[],
+  event: RecurringEvent,
+  reserves = 0,
+  replaced?: RecurringSchedule,
+): void {
+  const factor = 1 + reserves * LIMITS.recurringReserveShare;
+  const [recurringSchedules, recurringBytes] = [LIMITS.recurringSchedules * factor, LIMITS.recurringBytes * factor];
+  // Only growth is refused, because managers may have filled the stream beyond this caller's limits.
+  const growth = bytesOf(event) - bytesOf(replaced?.event);
+  const fits = growth <= 0 || all.reduce((sum, each) => sum + bytesOf(each.event), growth) <= recurringBytes;
+  if (fits && (replaced !== undefined || all.length < recurringSchedules)) return;
   throw new FlotillaError(
     'LIMIT_REACHED',
     `a stream is limited to ${recurringSchedules} recurring schedules with ${recurringBytes} bytes of events; ` +

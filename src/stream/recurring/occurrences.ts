@@ -4,6 +4,7 @@ import { invalidArgument, messageOf } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 import type { Timing } from '../../machine/stream/index.js';
 import { TimeZone } from '../../wire/index.js';
+import { requireUnambiguousDays } from './dialects.js';
 
 const SECOND_MS = 1000;
 /** No time zone changes its offset twice within this time, or by more than this. */
@@ -42,20 +43,19 @@ function firstSecond(afterMs: number, lastMs: number, test: (ms: number) => bool
   return high * SECOND_MS;
 }
 
-/** If one of the two fields starts with `*`, Unix cron requires both to match, whereas the library accepts either. */
-function requireUnambiguousDays(cron: string): void {
-  const [day = '*', , weekday = '*'] = cron.split(' ').slice(-3);
-  const fields = [day, weekday];
-  if (weekday.startsWith('+') || fields.some((field) => field === '*' || field === '?')) return;
-  if (fields.some((field) => field.startsWith('*')))
-    throw invalidArgument(
-      `cron: ${excerpt(cron)} is ambiguous; put + before the weekday if both it and the day must match, ` +
-        'or replace the * in those fields with a range if either is enough',
-    );
-}
-
 /** Loaded on first use, so that a node without schedules starts faster. */
 let croner: typeof Croner | undefined;
+const CRON_OPTIONS = { mode: '5-or-6-parts', utcOffset: 0 } as const;
+
+function loadCroner(): typeof Croner {
+  croner ??= createRequire(import.meta.url)('croner') as typeof Croner;
+  return croner;
+}
+
+export function parseCron(cron: string): Croner.CronPattern {
+  const { CronPattern } = loadCroner();
+  return new CronPattern(cron, undefined, CRON_OPTIONS);
+}
 
 /**
  * The library matches local times, as if clocks never changed. Its own rules for changes skip or repeat expressions
@@ -69,14 +69,13 @@ class CronTimes {
   private readonly isEveryMinute: boolean;
 
   constructor({ cron, timeZone }: Extract<Timing, { cron: string }>) {
-    croner ??= createRequire(import.meta.url)('croner') as typeof Croner;
-    const options = { mode: '5-or-6-parts', utcOffset: 0 } as const;
+    const { Cron } = loadCroner();
     this.text = cron;
     try {
-      const { hour, minute } = new croner.CronPattern(cron, undefined, options);
+      const { hour, minute } = parseCron(cron);
       this.isEveryHour = hour.every(Boolean);
       this.isEveryMinute = minute.every(Boolean);
-      this.cron = new croner.Cron(cron, options);
+      this.cron = new Cron(cron, CRON_OPTIONS);
     } catch (cause) {
       const problem = `${excerpt(cron)} is not a cron expression, such as "30 2 * * *"`;
       throw invalidArgument(`cron: ${problem} (${messageOf(cause)})`, { cause });

@@ -1,6 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Semaphore } from '../../async/index.js';
-import { FlotillaError, LIMITS, type LogIndex, RECURRING_PAUSES, type RecurringPause } from '../../base/index.js';
+import {
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  type LogIndex,
+  RECURRING_PAUSES,
+  type RecurringPause,
+} from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
@@ -18,12 +25,21 @@ import { DueTimer } from '../schedule/due-timer.js';
 import type { AppendUpdate } from '../schedule/scheduler.js';
 import type { StreamOptions } from '../stream-group.js';
 import { parseRecurringEvent, type RecurringDefinition, requireRoom, storedEventOf, timingOf } from './definition.js';
+import { timingRefusalOf } from './dialects.js';
 import { firstOccurrence, occurrencesAround } from './occurrences.js';
 
 /** Names a schedule for a caller, who may have access to only some of them. */
 export interface RecurringTarget {
   readonly name: string;
   readonly isAccessible: (schedule: RecurringSchedule) => boolean;
+  /** Rejects unless the caller may pause, resume or delete it. No other change intervenes. */
+  readonly requireControl?: (schedule: RecurringSchedule) => Promise<void>;
+}
+
+interface SetRights {
+  /** Returns the resulting owner, or rejects if the caller may not set the schedule. No other change intervenes. */
+  readonly findOwner: (before: RecurringSchedule | undefined, isUnchanged: boolean) => Promise<string>;
+  readonly reserves: number;
 }
 
 interface PreparedRun {
@@ -85,10 +101,9 @@ export class RecurringSchedules {
   async set(
     target: RecurringTarget,
     definition: RecurringDefinition,
-    findOwner: () => Promise<string>,
-  ): Promise<RecurringSchedule> {
+    { findOwner, reserves }: SetRights,
+  ): Promise<{ readonly before: RecurringSchedule | undefined; readonly after: RecurringSchedule }> {
     const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
-    const owner = await findOwner();
     return await this.inTurn(async (through) => {
       const before = this.named(target.name);
       if (before !== undefined && !target.isAccessible(before))
@@ -97,25 +112,28 @@ export class RecurringSchedules {
           `name: recurring schedule "${target.name}" is outside the caller's namespaces; choose another name`,
         );
       const keepsTiming = before !== undefined && isDeepStrictEqual(before.timing, timing);
+      const keepsEvent = before?.event?.json === event.json;
+      const owner = await findOwner(before, keepsTiming && keepsEvent);
+      const problem = keepsTiming ? undefined : timingRefusalOf(timing);
+      if (problem !== undefined) throw invalidArgument(`cron: ${problem}`);
       const nextMs = keepsTiming ? before.nextMs : firstOccurrence(timing, this.nowMs());
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
-      const keepsEvent = before?.event?.json === event.json;
-      if (keepsTiming && keepsEvent && before.owner === owner && before.obstacle === undefined) return before;
-      const others = this.all.filter((each) => each !== before);
-      requireRoom(others, event);
+      if (keepsTiming && keepsEvent && before.owner === owner && before.obstacle === undefined)
+        return { before, after: before };
+      requireRoom(this.all, event, reserves, before);
       const { name } = before ?? target;
       const { incarnation } = before ?? this.options.group;
       const content = keepsEvent ? { keepsEvent } : { event };
       await this.commit({ action: 'set', name, timing, owner, incarnation, nextMs, ...content }, through);
-      return this.get(target);
+      return { before, after: this.get(target) };
     });
   }
 
   pause(target: RecurringTarget): Promise<void> {
     return this.inTurn(async (through) => {
-      const { name, isPaused } = this.get(target);
+      const { name, isPaused } = await this.controlled(target);
       if (!isPaused) await this.commit({ action: 'pause', name }, through);
     });
   }
@@ -125,6 +143,7 @@ export class RecurringSchedules {
     return this.inTurn(async (through) => {
       const schedule = this.get(target);
       if (this.pauseOf(schedule) === undefined) return;
+      await target.requireControl?.(schedule);
       const event = eventOf(schedule);
       if (await this.isRevoked(schedule.owner)) throw cannotRun(schedule, 'revoked');
       const refusal = await this.refusalOf(event);
@@ -137,7 +156,10 @@ export class RecurringSchedules {
   }
 
   delete(target: RecurringTarget): Promise<void> {
-    return this.inTurn((through) => this.commit({ action: 'delete', name: this.get(target).name }, through));
+    return this.inTurn(async (through) => {
+      const { name } = await this.controlled(target);
+      await this.commit({ action: 'delete', name }, through);
+    });
   }
 
   /** Appends the event now, on behalf of the caller instead of the owner. */
@@ -162,6 +184,12 @@ export class RecurringSchedules {
     erase: (selected: readonly RecurringSchedule[]) => Promise<Result>,
   ): Promise<Result> {
     return this.matching(selects).length === 0 ? erase(NONE) : this.changes.run(() => erase(this.matching(selects)));
+  }
+
+  private async controlled(target: RecurringTarget): Promise<RecurringSchedule> {
+    const schedule = this.get(target);
+    await target.requireControl?.(schedule);
+    return schedule;
   }
 
   private named(name: string): RecurringSchedule | undefined {

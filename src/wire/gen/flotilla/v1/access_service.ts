@@ -67,6 +67,7 @@ export interface RevokeApiKeyRequest {
 export interface RevokeApiKeyResponse {
   webhooks: AccountWebhook[];
   uncheckedStreams: string[];
+  schedules: AccountSchedule[];
 }
 
 export interface AccountWebhook {
@@ -74,6 +75,11 @@ export interface AccountWebhook {
   name: string;
   url: string;
   paused: boolean;
+}
+
+export interface AccountSchedule {
+  stream: string;
+  name: string;
 }
 
 export interface User {
@@ -137,6 +143,7 @@ export interface DeleteUserRequest {
 export interface DeleteUserResponse {
   webhooks: AccountWebhook[];
   uncheckedStreams: string[];
+  schedules: AccountSchedule[];
 }
 
 export interface CreateTokenRequest {
@@ -802,7 +809,7 @@ export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
 };
 
 function createBaseRevokeApiKeyResponse(): RevokeApiKeyResponse {
-  return { webhooks: [], uncheckedStreams: [] };
+  return { webhooks: [], uncheckedStreams: [], schedules: [] };
 }
 
 export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
@@ -812,6 +819,9 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
     }
     for (const v of message.uncheckedStreams) {
       writer.uint32(18).string(v!);
+    }
+    for (const v of message.schedules) {
+      AccountSchedule.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -843,6 +853,14 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
             }
 
             message.uncheckedStreams.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -922,6 +940,63 @@ export const AccountWebhook: MessageFns<AccountWebhook> = {
             }
 
             message.paused = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAccountSchedule(): AccountSchedule {
+  return { stream: "", name: "" };
+}
+
+export const AccountSchedule: MessageFns<AccountSchedule> = {
+  encode(message: AccountSchedule, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AccountSchedule {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAccountSchedule();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
             continue;
           }
         }
@@ -1600,7 +1675,7 @@ export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
 };
 
 function createBaseDeleteUserResponse(): DeleteUserResponse {
-  return { webhooks: [], uncheckedStreams: [] };
+  return { webhooks: [], uncheckedStreams: [], schedules: [] };
 }
 
 export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
@@ -1610,6 +1685,9 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
     }
     for (const v of message.uncheckedStreams) {
       writer.uint32(18).string(v!);
+    }
+    for (const v of message.schedules) {
+      AccountSchedule.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1641,6 +1719,14 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
             }
 
             message.uncheckedStreams.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -33,6 +33,8 @@ export interface SetRecurringRequest {
 export interface SetRecurringResponse {
   schedule: RecurringSchedule | undefined;
   previousTimeZone: string;
+  cronWarning: string;
+  rateWarning: string;
 }
 
 export interface GetRecurringRequest {
@@ -346,7 +348,7 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "" };
+  return { schedule: undefined, previousTimeZone: "", cronWarning: "", rateWarning: "" };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
@@ -356,6 +358,12 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
     }
     if (message.previousTimeZone !== "") {
       writer.uint32(18).string(message.previousTimeZone);
+    }
+    if (message.cronWarning !== "") {
+      writer.uint32(26).string(message.cronWarning);
+    }
+    if (message.rateWarning !== "") {
+      writer.uint32(34).string(message.rateWarning);
     }
     return writer;
   },
@@ -387,6 +395,22 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.previousTimeZone = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cronWarning = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.rateWarning = reader.string();
             continue;
           }
         }

@@ -1,0 +1,97 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type Caller, FlotillaError, knownPermission, type Permission, unrestricted } from '../../base/index.js';
+import type { RecurringSchedule } from '../../machine/stream/index.js';
+import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, findAccount, isSameAccount } from '../auth/account-ref.js';
+import { isPermitted, namespacesFor } from '../auth/authorize.js';
+import { requireCluster } from '../cluster/members.js';
+import type { StreamContext } from '../routing/dispatcher.js';
+
+/** Decides which of a stream's recurring schedules a caller may see and change. */
+export class RecurringAccess {
+  readonly account: AccountRef;
+  private readonly context: StreamContext;
+  private readonly isDelegated: boolean;
+
+  /** `isDelegated` comes with the request, because a forwarded caller lacks it. */
+  constructor(context: StreamContext, isDelegated = false) {
+    this.account = accountRefOf(context.caller, requireCluster(context.view()).state);
+    this.context = context;
+    this.isDelegated = isDelegated;
+  }
+
+  readonly isAccessible = ({ event, owner }: RecurringSchedule): boolean => {
+    const { scope } = this.context;
+    return scope === undefined || (event ? scope.matches(event.namespace) : isSameAccount(owner, this.account));
+  };
+
+  readonly requireControl = async (schedule: RecurringSchedule): Promise<void> => {
+    await this.requireLasting(schedule.event?.namespace);
+    if (await this.isProtected(schedule))
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        `changing recurring schedule "${schedule.name}" needs the manage permission, because its owner has it`,
+      );
+  };
+
+  /** Authorizes a `set` whose event has this namespace, and returns the resulting owner. */
+  async ownerAfterSet(
+    namespace: string,
+    before: RecurringSchedule | undefined,
+    isUnchanged: boolean,
+  ): Promise<AccountRef> {
+    if (before !== undefined && isUnchanged) {
+      const keepsOwner = isSameAccount(before.owner, this.account) || (await this.isProtected(before));
+      if (keepsOwner && !(await this.isNarrowed())) return before.owner;
+    }
+    await this.requireLasting(namespace);
+    if (before !== undefined && (before.event || !isSameAccount(before.owner, this.account)))
+      await this.requireControl(before);
+    return this.account;
+  }
+
+  /** The number of reserves that the caller may fill. A manager of some namespaces leaves one for those of all. */
+  reservesFor(namespace: string): number {
+    const { permissions } = this.context.caller;
+    return Number(this.manages(permissions, namespace)) + Number(this.manages(permissions, undefined));
+  }
+
+  /** A token must not keep appending after it has expired. */
+  private async requireLasting(namespace: string | undefined): Promise<void> {
+    if (this.manages(this.context.caller.permissions, namespace)) return;
+    if (this.isDelegated || (await this.isNarrowed()))
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        'a token needs manage to change a recurring schedule, which outlives it; use an API key',
+      );
+  }
+
+  private async isNarrowed(): Promise<boolean> {
+    if (this.account === CLUSTER_ACCOUNT) return false;
+    const granted = await this.permissionsOf(this.account);
+    return !isDeepStrictEqual(this.context.caller.permissions.map(knownPermission), granted.map(knownPermission));
+  }
+
+  private async isProtected({ owner, event }: RecurringSchedule): Promise<boolean> {
+    const namespace = event?.namespace;
+    if (isSameAccount(owner, this.account) || this.manages(this.context.caller.permissions, namespace)) return false;
+    return this.manages(await this.permissionsOf(owner), namespace);
+  }
+
+  /** Empty for a revoked account. */
+  private async permissionsOf(account: AccountRef): Promise<readonly Permission[]> {
+    if (account === CLUSTER_ACCOUNT) return unrestricted(account).permissions;
+    const cluster = requireCluster(this.context.view());
+    // The account may be newer than this node's copy of the cluster state.
+    if (findAccount(account, cluster.state) === undefined) await cluster.group.confirmReadIndex();
+    return findAccount(account, cluster.state)?.permissions ?? [];
+  }
+
+  /** Without a namespace, the permissions must cover the whole stream. */
+  private manages(permissions: readonly Permission[], namespace: string | undefined): boolean {
+    const { streamName } = this.context;
+    const holder: Caller = { principal: '', permissions };
+    if (!isPermitted(holder, 'manage', streamName)) return false;
+    const scope = namespacesFor(holder, 'manage', streamName);
+    return scope === undefined || (namespace !== undefined && scope.matches(namespace));
+  }
+}

@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { FlotillaClient, Grant } from '../../../src/client/index.js';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { captureWarnings } from '../../support/warnings.js';
+import { versionIsActive } from '../erasure/fixture.js';
+
+const event = { namespace: '/t/a/due' };
+const yearly = { cron: '@yearly', event };
+const monthly = { cron: '@monthly', event };
+const DENIED = { code: 'PERMISSION_DENIED' };
+const PRODUCER: Grant = { actions: ['append'], namespaces: ['/t/a/**'] };
+const MANAGER: Grant = { ...PRODUCER, actions: ['append', 'manage'] };
+const SECURE = { nodes: 1, isSecure: true };
+
+async function accountsOf(cluster: Cluster) {
+  const { ca, identity } = cluster.key;
+  const admin = cluster.client({ ca, identity });
+  await versionIsActive(admin);
+  const connect = (apiKey: string) => cluster.client({ ca, apiKey });
+  const key = async (name: string, grants: Grant[], rateLimits: string[] = []) =>
+    connect((await admin.access.createKey(name, grants, { rateLimits })).secret);
+  return { admin, connect, key };
+}
+
+test(
+  "only a manager stops or changes a manager's schedule, until its owner is revoked",
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    const app = await key('app', [PRODUCER]);
+    const worker = await key('worker', [{ actions: ['append', 'consume', 'manage'], groups: ['mail'] }]);
+    const neighbor = await key('neighbor', [PRODUCER, { ...MANAGER, namespaces: ['/t/b/**'] }]);
+    for (const manager of [admin, await key('ops', [MANAGER])]) {
+      const info = await manager.recurring('bill').set(yearly);
+      for (const client of [app, worker, neighbor]) {
+        const bill = client.recurring('BILL');
+        assert.deepEqual(await bill.set(yearly), info);
+        await bill.resume();
+        for (const verb of ['pause', 'delete'] as const) await assert.rejects(bill[verb](), DENIED);
+        await assert.rejects(bill.set(monthly), DENIED);
+        await assert.rejects(bill.set({ ...yearly, event: { namespace: '/t/b/due' } }), DENIED);
+      }
+    }
+    await admin.recurring('bill').pause();
+    await assert.rejects(app.recurring('bill').resume(), DENIED);
+    await admin.access.revokeKey('ops');
+    assert.equal((await app.recurring('bill').set(yearly)).owner, 'key:app');
+    assert.equal((await worker.recurring('bill').set(monthly)).owner, 'key:worker');
+    await app.recurring('bill').delete();
+  }),
+);
+
+test(
+  'managers have room in a full stream, and a new key still takes over its schedules',
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    const set = (client: FlotillaClient, name: string) =>
+      client.recurring(name).set({ ...yearly, event: { ...event, data: 'x'.repeat(16_300) } });
+    let count = 0;
+    for (const [client, total] of [
+      [await key('app', [PRODUCER]), 64],
+      [await key('tenant', [MANAGER]), 72],
+      [admin, 80],
+    ] as const) {
+      while (count < total) await set(client, `s${count++}`);
+      await assert.rejects(set(client, 'more'), { code: 'LIMIT_REACHED' });
+    }
+    assert.equal((await set(await key('next', [PRODUCER]), 's0')).owner, 'key:next');
+  }),
+);
+
+test(
+  'a token needs manage to change a schedule, unlike a login or a rotated secret',
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, connect, key } = await accountsOf(cluster);
+    const tokenOf = async ({ access }: FlotillaClient, login = {}) => connect((await access.createToken(login)).token);
+    const app = await key('app', [PRODUCER]);
+    const password = 'a long enough password';
+    await admin.access.createUser('ann', password, [PRODUCER]);
+    const ann = await tokenOf(admin, { user: 'ann', password });
+    const tokens = [await tokenOf(app), await tokenOf(ann)];
+    await admin.access.rotateKey('app');
+    for (const [at, holder] of [app, ann].entries()) {
+      const job = tokens[at].recurring('job');
+      await assert.rejects(job.set(yearly), DENIED);
+      const info = await holder.recurring('job').set(yearly);
+      assert.deepEqual(await job.set(yearly), info);
+      await assert.rejects(job.set(monthly), DENIED);
+      await assert.rejects(job.delete(), DENIED);
+    }
+    await (await tokenOf(await key('ops', [MANAGER]))).recurring('job').set(monthly);
+  }),
+);
+
+test("set() warns if an account's schedules exceed its rate limit", (context) =>
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { key } = await accountsOf(cluster);
+    const warnings = captureWarnings(context);
+    const app = await key('app', [PRODUCER], ['append=20/h', 'read=1/h']);
+    await (await key('free', [PRODUCER])).recurring('free').set({ everyMs: 1000, event });
+    await app.recurring('half').set({ everyMs: 360_000, event });
+    await app.recurring('all').set({ cron: '*/6 * * * *', event });
+    assert.deepEqual(warnings, []);
+    await app.recurring('more').set({ cron: '@hourly', event });
+    await (await key('burst', [PRODUCER], ['append=30/h'])).recurring('burst').set({ cron: '* 9 1 * *', event });
+    assert.deepEqual(warnings.join().match(/append=\d+\/h/g), ['append=20/h', 'append=30/h']);
+  })(context));
+
+test(
+  'a revocation lists the schedules that it stops',
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    await (await key('App', [PRODUCER])).recurring('job').set(yearly);
+    await admin.recurring('other').set(yearly);
+    const { access } = await key('accounts', [{ actions: ['admin'] }]);
+    const { schedules } = await access.revokeKey('App', { webhooks: 'list' });
+    assert.deepEqual(schedules, [{ stream: 'default', name: 'job' }]);
+    await (await key('next', [PRODUCER])).recurring('job').set(yearly);
+    const { stdout } = await cluster.command(cluster.node(1), [
+      'key',
+      'revoke',
+      'NEXT',
+      '--cluster-key',
+      cluster.key.path,
+    ]);
+    assert.match(stdout, /default +job +paused\n$/);
+  }),
+);
+
+test(
+  'HTTP reports the warnings of a schedule in a header',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    await versionIsActive(cluster.client());
+    const warningOf = async (timing: object) => {
+      const response = await fetch(`http://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/recurring/a`, {
+        method: 'POST',
+        body: JSON.stringify({ ...yearly, ...timing }),
+        headers: { 'content-type': 'application/json' },
+      });
+      assert.equal(response.status, 200, await response.text());
+      return response.headers.get('warning') ?? '';
+    };
+    assert.equal(await warningOf({ timeZone: 'Asia/Tokyo' }), '');
+    assert.match(await warningOf({}), /changed to UTC/);
+    assert.equal(await warningOf({}), '');
+    assert.match(await warningOf({ cron: '0 0 12 ? * 2-6' }), /Quartz/);
+  }),
+);
