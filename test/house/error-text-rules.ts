@@ -8,6 +8,7 @@ const ADAPTERS: Readonly<Record<string, string>> = {
   'src/base/nested-json.ts': "V8's stack overflow",
   'src/client/typed/standard-schema.ts': 'Standard Schema libraries',
   'src/node/config/config-file.ts': 'yaml',
+  'src/objects/s3/refusal.ts': 'S3 servers',
   'src/rpc/grpc-internals/status-texts.ts': 'grpc-js',
   'src/schema/patterns.ts': 're2js',
   'src/storage/disk/failure-texts.ts': 'LevelDB',
