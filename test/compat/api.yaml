@@ -1433,6 +1433,7 @@ exports:
       '"MALFORMED_MESSAGE"',
       '"PROTOCOL_MISMATCH"',
       '"TOO_MANY_EVENTS"',
+      '"TURN_RESERVED"',
       '"UNKNOWN_DEFINITION"'
     ]
   flotilla/client type Event: $Event
@@ -1681,6 +1682,7 @@ exports:
                 '"MALFORMED_MESSAGE"',
                 '"PROTOCOL_MISMATCH"',
                 '"TOO_MANY_EVENTS"',
+                '"TURN_RESERVED"',
                 '"UNKNOWN_DEFINITION"'
               ],
             retryAfterMs?: number
@@ -1703,6 +1705,7 @@ exports:
       [
         { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } },
         { arg0: generic, returns: { (of): $EventDefinitions, <0>: { Symbol.derivedNames: {} }, <1>: "true" } },
+        { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } },
         { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } }
       ]
   flotilla/client value parseHost:
@@ -3054,7 +3057,7 @@ types:
     imports: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ImportInfo } } } }
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
     openProducer: { (): { arg0?: string, arg1?: $CallOptions, returns: { Promise<0>: $Producer } } }
-    produce: { (): { arg0: $EventInput, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    produce: { (): { arg0: $EventInput, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     projection: { (): { arg0: string, arg1?: $ProjectionOptions, returns: { (of): $Projection, <0>: $Event } } }
     projections: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ProjectionInfo } } } }
     publish: { (): { arg0: { Array<0>: $EventInput }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
@@ -3224,6 +3227,7 @@ types:
         '"MALFORMED_MESSAGE"',
         '"PROTOCOL_MISMATCH"',
         '"TOO_MANY_EVENTS"',
+        '"TURN_RESERVED"',
         '"UNKNOWN_DEFINITION"'
       ]
     receipt?: { count: number, firstId: string, id: string, lastId: string }
@@ -4210,7 +4214,7 @@ types:
     drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     lastSequence: number
     name: string
-    produce: { (): { arg0: $EventInput, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    produce: { (): { arg0: $EventInput, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     respond:
       {
         (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
@@ -4829,6 +4833,7 @@ types:
     cause: internal
     events: number
   $Revocation:
+    schedules?: { Array<0>: { name: string, stream: string } }
     uncheckedStreams: { Array<0>: string }
     webhooks: { Array<0>: $AccountWebhook }
   $RevocationOptions:
@@ -5570,7 +5575,7 @@ types:
         ():
           {
             arg0: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ],
-            arg1?: $CallOptions,
+            arg1?: [ $AppendOptions, { (of): $NamedTagOptions, <0>: generic } ],
             returns: { Promise<0>: $Receipt }
           }
       }
@@ -5857,7 +5862,15 @@ types:
     drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     lastSequence: number
     name: string
-    produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    produce:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1?: [ $AppendOptions, { (of): $NamedTagOptions, <0>: string } ],
+            returns: { Promise<0>: $Receipt }
+          }
+      }
     respond:
       {
         ():
