@@ -1,6 +1,6 @@
 const MiB = 1024 * 1024;
 
-/** Limits of the client and of its multiplexed calls; part of `LIMITS`. */
+/** Limits of the client and of its sessions; part of `LIMITS`. */
 export const CLIENT_LIMITS = {
   // Client buffers
   /** Unacknowledged batches per producer. Must not exceed the number that the stream remembers for deduplication. */
@@ -55,30 +55,29 @@ export const CLIENT_LIMITS = {
   /** Connections to such a node for the producers of a shared pool. Each has its own budget for requests and calls. */
   plainProduceConnections: 4,
 
-  // Multiplexed calls, in sessions and in the streams of MultiplexService
-  /** Commands in one message. */
-  multiplexCommands: 64,
-  /** A node ends a stream whose client keeps sending commands while this many responses are queued for it. */
-  multiplexQueuedAnswers: 8192,
+  // Calls in a session. These limits also apply to the MultiplexService streams of older clients.
+  /** A node ends a session whose client keeps sending requests while this many responses are queued for it. */
+  sessionQueuedResponses: 8192,
   /**
    * If the event of a get has more data than this and cannot be sent immediately, the node drops it and reads it again
    * later.
    */
-  multiplexQueuedEventBytes: 4096,
-  /** Calls on one stream that have not received their first response. Further calls queue in the client. */
-  multiplexUnansweredCalls: 256,
+  sessionQueuedEventBytes: 4096,
+  /** Calls in one session that have not received their first response. Further calls queue in the client. */
+  sessionUnansweredCalls: 256,
   /** Each event stream may have this many unanswered calls, even if other event streams have used up that limit. */
-  multiplexReservedCalls: 8,
+  sessionReservedCalls: 8,
   /** Calls of one event stream that may wait in the client. */
-  multiplexBacklogCalls: 1_048_576,
-  /**
-   * A multiplexed producer pauses while this many bytes are unacknowledged. A node queues up to twice as many for it.
-   */
-  multiplexProduceWindowBytes: 1 * MiB,
-  /** If this many producers of a multiplexed stream await responses, each sends one small batch at a time. */
-  multiplexCrowdedCalls: 8,
-  /** Requests that a node queues for all busy producers of one multiplexed stream. */
-  multiplexQueuedRequestBytes: 8 * MiB,
-  /** How long a failing multiplexed stream waits for the outcomes of its batches. */
-  multiplexSettleMs: 1000,
+  sessionBacklogCalls: 1_048_576,
+  /** A producer pauses while this many bytes are unacknowledged. A node queues up to twice as many for it. */
+  sessionProduceWindowBytes: 1 * MiB,
+  /** If this many producers of a session await responses, each sends one small batch at a time. */
+  sessionCrowdedCalls: 8,
+  /** Requests that a node queues for all busy producers of one session. */
+  sessionQueuedRequestBytes: 8 * MiB,
+  /** How long a failing session waits for the outcomes of its batches. */
+  sessionSettleMs: 1000,
+
+  /** Commands in one message of MultiplexService. */
+  multiplexCommands: 64,
 } as const;

@@ -1,11 +1,23 @@
 import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
-import type { Handlers } from '../rpc/index.js';
+import type { CallContext, DuplexStream, Handlers, ResponseStream } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
 import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.js';
-import type { ProduceHandler } from './multiplex/multiplex-produce-session.js';
-import type { ReadHandlers } from './multiplex/multiplex-session.js';
+
+/** The handler of EventService.Produce. */
+export type ProduceHandler = (
+  stream: DuplexStream<proto.ProduceRequest, proto.ProduceResponse>,
+  call: Pick<CallContext, 'caller' | 'sentAfterMs'>,
+) => Promise<void>;
+
+export type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
+
+/** The handlers of EventService.Get and EventService.Read. */
+export interface ReadHandlers {
+  get(request: proto.GetRequest, call: ReadContext): Promise<proto.GetResponse>;
+  read(request: proto.ReadRequest, stream: ResponseStream<proto.ReadResponse>, call: ReadContext): Promise<void>;
+}
 
 /** Implements proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { ByteBudget } from '../../src/base/index.js';
-import { multiplexHandlers } from '../../src/grpc/multiplex/multiplex-session.js';
+import { multiplexHandlers } from '../../src/grpc/compat/multiplex/multiplex-session.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { encodeMessage, proto } from '../../src/wire/index.js';
 import { produceRequest, produceResponse, startFixture } from '../rpc/rpc-fixture.js';

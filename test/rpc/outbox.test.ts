@@ -45,6 +45,6 @@ test('dropping a partly sent or a waiting message lets the others continue', () 
 });
 
 test("a client's incomplete requests fit in the budget of its connection", () => {
-  const bytes = LIMITS.sessionSplitBytes + MESSAGE_BYTES_MAX + LIMITS.multiplexQueuedRequestBytes;
+  const bytes = LIMITS.sessionSplitBytes + MESSAGE_BYTES_MAX + LIMITS.sessionQueuedRequestBytes;
   assert.ok(bytes < LIMITS.inboundBytesPerConnection);
 });

@@ -39,7 +39,7 @@ export class PlainReads {
 }
 
 async function nextSlot({ waiting }: Slots, signals: Signals): Promise<void> {
-  if (waiting.size >= LIMITS.multiplexBacklogCalls) throw tooManyReads();
+  if (waiting.size >= LIMITS.sessionBacklogCalls) throw tooManyReads();
   let release = (): void => undefined;
   const failure = await new Promise<FlotillaError | undefined>((resolve) => {
     const wake = (why?: FlotillaError): void => {

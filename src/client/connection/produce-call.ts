@@ -71,7 +71,7 @@ export class ProduceCall {
 
   /** Whether many other producers are waiting for responses from the same node. */
   get isCrowded(): boolean {
-    return this.options.crowd.busy >= LIMITS.multiplexCrowdedCalls;
+    return this.options.crowd.busy >= LIMITS.sessionCrowdedCalls;
   }
 
   /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */

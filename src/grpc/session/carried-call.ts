@@ -237,7 +237,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   /** Returns false, and drops the event of a get, if that is too large to wait in memory for a slow client. */
   private tryRespond(response: unknown): boolean {
     const bytes = this.method === CARRIED.get ? ((response as proto.GetResponse).event?.data.byteLength ?? 0) : 0;
-    if (bytes > LIMITS.multiplexQueuedEventBytes && this.whenRoomForEvent() !== undefined) return false;
+    if (bytes > LIMITS.sessionQueuedEventBytes && this.whenRoomForEvent() !== undefined) return false;
     this.emit(frameOf(this.id, FrameKind.MESSAGE, serialise(this.method.definition.responseType, response)));
     return true;
   }
@@ -263,7 +263,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
     this.state = 'running';
     this.sentAfterMs = performance.now();
     this.creditBytes = Number.POSITIVE_INFINITY;
-    this.emit(frameOf(this.id, FrameKind.UNSPECIFIED, NO_PAYLOAD, LIMITS.multiplexProduceWindowBytes));
+    this.emit(frameOf(this.id, FrameKind.UNSPECIFIED, NO_PAYLOAD, LIMITS.sessionProduceWindowBytes));
     try {
       await this.handler(duplex, this);
       this.emit(frameOf(this.id, FrameKind.END));
@@ -276,10 +276,10 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
 
   /** Decodes a request that the handler is ready for, and returns its credit. */
   private consume(bytes: Buffer): unknown {
-    if (this.queue.frames.length > LIMITS.multiplexQueuedAnswers)
+    if (this.queue.frames.length > LIMITS.sessionQueuedResponses)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread responses; read them before sending more requests');
     this.consumedBytes += weightOf(bytes);
-    if (this.consumedBytes >= LIMITS.multiplexProduceWindowBytes / 4) {
+    if (this.consumedBytes >= LIMITS.sessionProduceWindowBytes / 4) {
       this.emit(frameOf(this.id, FrameKind.UNSPECIFIED, NO_PAYLOAD, this.consumedBytes));
       this.consumedBytes = 0;
     }

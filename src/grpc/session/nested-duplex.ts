@@ -48,7 +48,7 @@ export class NestedDuplex<Request, Response> implements DuplexStream<Request, Re
     if (this.ending !== undefined) return;
     if (!this.isBusy && this.receiver !== undefined) {
       this.handle(request, this.receiver.onMessage);
-    } else if (this.queuedBytes < 2 * LIMITS.multiplexProduceWindowBytes && this.carrier.hold(weightOf(request))) {
+    } else if (this.queuedBytes < 2 * LIMITS.sessionProduceWindowBytes && this.carrier.hold(weightOf(request))) {
       this.queuedBytes += weightOf(request);
       this.queue.push(request);
     } else this.end(tooManyBatches());

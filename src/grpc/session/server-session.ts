@@ -90,7 +90,7 @@ class ServerSession implements Carrier {
   }
 
   hold(bytes: number): boolean {
-    if (this.heldBytes >= LIMITS.multiplexQueuedRequestBytes) return false;
+    if (this.heldBytes >= LIMITS.sessionQueuedRequestBytes) return false;
     this.heldBytes += bytes;
     const fits = this.nested.inbound.take(bytes);
     if (!fits) this.release(bytes);
@@ -138,7 +138,7 @@ class ServerSession implements Carrier {
     const route = this.routes.get(method);
     if (route === undefined) throw invalidArgument(`method: a session cannot carry ${method}; use the plain call`);
     if (this.calls.has(callId)) throw invalidArgument(`call_id: ${callId} is in use; give each call a new id`);
-    if (this.responses.outbox.waitingCalls > LIMITS.multiplexQueuedAnswers)
+    if (this.responses.outbox.waitingCalls > LIMITS.sessionQueuedResponses)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread responses; read them before starting more calls');
     const call = new CarriedCall(callId, route, this);
     this.calls.set(callId, call);
@@ -157,7 +157,7 @@ class ServerSession implements Carrier {
     for (const call of this.calls.values())
       this.nested.paced(() => (isGone ? call.cancel(error) : call.interrupt(error)));
     if (!isGone) {
-      await withTimeout(LIMITS.multiplexSettleMs, new Promise<void>((resolve) => this.whenIdle(resolve)));
+      await withTimeout(LIMITS.sessionSettleMs, new Promise<void>((resolve) => this.whenIdle(resolve)));
       for (const call of this.calls.values()) call.abandon();
     }
     this.responses.end();

@@ -166,7 +166,7 @@ test('pending gets on one stream do not block gets on another', async (context) 
   const slow = Promise.all(Array.from({ length: 600 }, () => root.get(ID)));
   const events = await Promise.all(Array.from({ length: 40 }, () => fast.get(ID)));
   assert.ok(events.every(({ namespace }) => namespace === '/fast'));
-  while (seen.slowGets < LIMITS.multiplexUnansweredCalls - 40) await fast.get(ID);
+  while (seen.slowGets < LIMITS.sessionUnansweredCalls - 40) await fast.get(ID);
   resume();
   assert.ok((await slow).every(({ namespace }) => namespace === '/slow'));
   context.mock.timers.reset();
@@ -174,7 +174,7 @@ test('pending gets on one stream do not block gets on another', async (context) 
 
 for (const [streams, counts] of [
   [2, [1, 1, 1, 1]],
-  [LIMITS.multiplexCrowdedCalls, [1, 3]],
+  [LIMITS.sessionCrowdedCalls, [1, 3]],
 ] as const)
   test(`with ${streams} busy streams, four appends are sent in ${counts.length} batches`, async (context) => {
     const node = only((await cluster(1)).nodes);

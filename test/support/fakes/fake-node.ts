@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
 import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
-import type { ReadHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
+import type { ReadHandlers } from '../../../src/grpc/event-handlers.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { CallContext, DuplexStream, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';

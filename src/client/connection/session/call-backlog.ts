@@ -69,13 +69,13 @@ export class CallBacklog {
     if (this.streams.size % IDLE_STREAMS === 0)
       for (const [name, { waiting, unanswered }] of this.streams)
         if (waiting.length + unanswered === 0) this.streams.delete(name);
-    const calls = { waiting: new BoundedQueue<SessionCall>(LIMITS.multiplexBacklogCalls), unanswered: 0 };
+    const calls = { waiting: new BoundedQueue<SessionCall>(LIMITS.sessionBacklogCalls), unanswered: 0 };
     this.streams.set(stream, calls);
     return calls;
   }
 
   private hasRoom({ unanswered }: StreamCalls): boolean {
-    return this.unanswered < LIMITS.multiplexUnansweredCalls || unanswered < LIMITS.multiplexReservedCalls;
+    return this.unanswered < LIMITS.sessionUnansweredCalls || unanswered < LIMITS.sessionReservedCalls;
   }
 }
 

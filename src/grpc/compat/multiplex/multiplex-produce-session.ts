@@ -1,16 +1,11 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import type { CallContext, DuplexStream, NestedCalls } from '../../rpc/index.js';
-import { failureToProto, type proto } from '../../wire/index.js';
-import { CALL_ENDED, type DuplexCarrier, decodeCharged, NestedDuplex, owned } from '../session/nested-duplex.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../../base/index.js';
+import type { CallContext, DuplexStream, NestedCalls } from '../../../rpc/index.js';
+import { failureToProto, type proto } from '../../../wire/index.js';
+import type { ProduceHandler } from '../../event-handlers.js';
+import { CALL_ENDED, type DuplexCarrier, decodeCharged, NestedDuplex, owned } from '../../session/nested-duplex.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
 import { ResponseQueue } from './response-queue.js';
-
-/** The handler of EventService.Produce. */
-export type ProduceHandler = (
-  stream: DuplexStream<proto.ProduceRequest, proto.ProduceResponse>,
-  call: Pick<CallContext, 'caller' | 'sentAfterMs'>,
-) => Promise<void>;
 
 interface SessionOptions {
   readonly produce: ProduceHandler;
@@ -71,7 +66,7 @@ export class MultiplexProduceSession implements DuplexCarrier<proto.ProduceReque
   }
 
   hold(bytes: number): boolean {
-    if (this.queuedBytes >= LIMITS.multiplexQueuedRequestBytes) return false;
+    if (this.queuedBytes >= LIMITS.sessionQueuedRequestBytes) return false;
     this.queuedBytes += bytes;
     const fits = this.options.nested.inbound.take(bytes);
     if (!fits) this.release(bytes);
@@ -136,7 +131,7 @@ export class MultiplexProduceSession implements DuplexCarrier<proto.ProduceReque
   private async abort(error: unknown): Promise<void> {
     this.failure = error;
     for (const call of this.calls.values()) this.options.nested.paced(() => call.end(error));
-    await Promise.race([Promise.all(this.running), sleep(LIMITS.multiplexSettleMs, undefined, { ref: false })]);
+    await Promise.race([Promise.all(this.running), sleep(LIMITS.sessionSettleMs, undefined, { ref: false })]);
     const unknown = new FlotillaError('OUTCOME_UNKNOWN', 'the call ended before all of its batches were answered');
     for (const id of this.calls.keys()) this.finish(id, unknown);
   }

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { ResponseStream } from '../../rpc/index.js';
+import { LIMITS } from '../../../base/index.js';
+import type { ResponseStream } from '../../../rpc/index.js';
 
 /** How long a non-urgent response waits for other responses to share its message. */
 const LINGER_MS = 5;

@@ -1,6 +1,6 @@
-import { FlotillaError } from '../../base/index.js';
-import type { ResponseStream } from '../../rpc/index.js';
-import { encodeMessage, proto } from '../../wire/index.js';
+import { FlotillaError } from '../../../base/index.js';
+import type { ResponseStream } from '../../../rpc/index.js';
+import { encodeMessage, proto } from '../../../wire/index.js';
 import type { ResponseQueue } from './response-queue.js';
 
 /** One multiplexed call. A read that runs out of credit pauses without holding up the other calls of its stream. */

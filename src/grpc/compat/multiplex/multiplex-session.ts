@@ -1,21 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SerialQueue } from '../../async/index.js';
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
-import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
-import { columnsUnknownTo, readWithout } from '../compat/older-readers.js';
+import { SerialQueue } from '../../../async/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../../../base/index.js';
+import type { Handlers, NestedCalls } from '../../../rpc/index.js';
+import { encodeMessage, failureToProto, proto } from '../../../wire/index.js';
+import type { ProduceHandler, ReadContext, ReadHandlers } from '../../event-handlers.js';
+import { columnsUnknownTo, readWithout } from '../older-readers.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
 import { CreditedCall } from './credited-call.js';
-import { MultiplexProduceSession, type ProduceHandler } from './multiplex-produce-session.js';
+import { MultiplexProduceSession } from './multiplex-produce-session.js';
 import { ResponseQueue } from './response-queue.js';
-
-type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
-
-/** The handlers of EventService.Get and EventService.Read. */
-export interface ReadHandlers {
-  get(request: proto.GetRequest, call: ReadContext): Promise<proto.GetResponse>;
-  read(request: proto.ReadRequest, stream: ResponseStream<proto.ReadResponse>, call: ReadContext): Promise<void>;
-}
 
 type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
 
@@ -33,7 +26,7 @@ const RESPONSE_OVERHEAD_BYTES = 32;
 
 const NO_RESPONSE = new Uint8Array(0);
 
-/** Implements proto/flotilla/v1/multiplex_service.proto. */
+/** Implements proto/flotilla/v1/multiplex_service.proto for clients that predate sessions. */
 export function multiplexHandlers(
   handlers: ReadHandlers,
   produce: ProduceHandler,
@@ -98,7 +91,7 @@ class MultiplexSession {
   execute(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
     if (this.isClosed) return undefined;
     checkCommandCount(commands);
-    if (this.responseQueue.length > LIMITS.multiplexQueuedAnswers)
+    if (this.responseQueue.length > LIMITS.sessionQueuedResponses)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
     return this.executeStaggered(commands);
   }
@@ -161,7 +154,7 @@ class MultiplexSession {
   /** Returns false, and drops the event, if it is too large to wait in memory for a slow client. */
   private async tryGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<boolean> {
     const response = await this.handlers.get(request, context);
-    const isLarge = (response.event?.data.byteLength ?? 0) > LIMITS.multiplexQueuedEventBytes;
+    const isLarge = (response.event?.data.byteLength ?? 0) > LIMITS.sessionQueuedEventBytes;
     const open = isLarge ? this.responseQueue.whenOpen() : undefined;
     open?.catch(() => undefined);
     if (open === undefined) this.finish(call, encodeMessage(proto.GetResponse, response));

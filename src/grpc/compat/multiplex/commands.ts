@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { invalidArgument, LIMITS } from '../../../base/index.js';
 
 export function checkCommandCount({ length }: readonly unknown[]): void {
   if (length > LIMITS.multiplexCommands)
