@@ -63,7 +63,7 @@ export class CsvRows {
     if (open.length > ROW_LENGTH) return this.end();
     const quote = this.dialect.isSql ? "'" : '"';
     if (!text.includes(quote)) return undefined;
-    // Parsing the whole row after every line would take quadratic time.
+    // Parse only the new line, because parsing the whole row after every line would take quadratic time.
     const { cells } = this.rowOf(quote + text, line);
     if (isOpen(cells)) {
       open.column += cells.column;
@@ -102,7 +102,7 @@ export function parsedCells(row: string, dialect: Dialect, hasBareQuotes = false
     delimiter: dialect.delimiter,
     record_delimiter: '\n',
     trim: dialect.isPadded,
-    // Not the default, because a stray opening quote would then swallow the following rows.
+    // Relax quotes only when needed, because a stray opening quote would then swallow the following rows.
     relax_quotes: hasBareQuotes,
     cast: (value, { quoting }) => ((value === '' || value === dialect.nullText) && !quoting ? null : value),
   };

@@ -58,7 +58,7 @@ export async function* entriesIn(
       if (result?.done) return;
     }
   } finally {
-    // This would wait for an idle pipe.
+    // Do not await the end of the input, which would block on an idle pipe.
     void blocks.return(undefined).catch(() => undefined);
   }
 }

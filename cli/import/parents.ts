@@ -42,7 +42,7 @@ export class Parents {
 
 export function inputOf(event: NewEvent, parent: EventId | undefined): Required<EventInput> {
   const { namespace, data, type, contentType, tags, metadata, deliverAt, delayMs } = event;
-  // The client would take a number in early 1970 for seconds.
+  // Pass a `Date`, because the client would take a number in early 1970 for seconds.
   const occurredAt = event.occurredAt === undefined ? undefined : new Date(event.occurredAt);
   const parentId = parent && formatEventId(parent);
   return { namespace, data, type, contentType, tags, metadata, deliverAt, delayMs, occurredAt, parentId };

@@ -9,7 +9,7 @@ import { ASCII_SEPARATORS, withoutReturn } from './text-lines.js';
 /** The header must be among this many lines. */
 export const HEADER_LINES = 50;
 
-/** In the order of preference. */
+/** The delimiters to detect, in the order of preference. */
 export const DELIMITERS = ',\t;|';
 
 const FIXED_DELIMITERS: Readonly<Record<string, string>> = { tsv: '\t', ascii: ASCII_SEPARATORS.cell };
@@ -24,7 +24,7 @@ export interface Header extends Dialect {
   readonly line: number;
   /** A quoted name can contain line breaks. */
   readonly lastLine: number;
-  /** As written. With --columns, this is the first row. */
+  /** The line as written. With --columns, this is the first row. */
   readonly text: string;
   readonly hasReturn: boolean;
   /** Whether more lines could close a quote in it. */

@@ -78,7 +78,7 @@ const FORMS = [
 const USUAL_DAY = String.raw`[12]\d{3}-(?!02-(?:29|3)|(?:0[469]|11)-31)(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])`;
 /** The fast path: ISO 8601 with an offset, as PostgreSQL and JSON have it. */
 const USUAL = new RegExp(String.raw`^${USUAL_DAY}[T ]\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-][01]\d(?::[0-5]\d)?)$`);
-/** As a Unix time, 2024030114 is in 2034. */
+/** Matches a date with an hour, such as 2024030114, which would also be a valid Unix time in 2034. */
 const DATE_WITH_HOUR = /^(?:19|20)\d\d(?:0[1-9]|1[0-2])(?:0[1-9]|[12]\d|3[01])(?:[01]\d|2[0-3])$/;
 
 /** The years 1870 to 2219. */

@@ -116,7 +116,7 @@ export function entriesOf(text: string): [string, string][] {
 }
 
 export function bytesOfBase64(text: string): Uint8Array {
-  // PostgreSQL's encode() breaks its output into lines.
+  // Remove whitespace, because PostgreSQL's encode() breaks its output into lines.
   const base64 = text.replace(/\s/g, '');
   const bytes = Buffer.from(base64, 'base64');
   if (bytes.toString('base64') !== base64) throw new BadValue(text, 'is not valid padded Base64');

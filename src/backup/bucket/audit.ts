@@ -16,7 +16,8 @@ interface Audit {
  */
 export async function audit(objects: HistoryObjects, view: HistoryView, suspects: Iterable<string>): Promise<Audit> {
   const { state, origin } = view;
-  // An object that one listing omits would count as missing, or keep erased events after their purge.
+  // List twice, because an object that one listing omits would count as missing, or keep erased events after
+  // their purge.
   const listed = [...(await listLog(objects, view)), ...(await objects.list('data')), ...(await objects.list('data'))];
   const present = new Map(listed.map((each) => [each.name, each]));
   const listing = [...present.values()];

@@ -98,7 +98,7 @@ export async function applyDelta(
   }
   for (const incarnation of Object.keys(ends)) {
     const stream = streams.get(incarnation);
-    // The stream was unknown at its deletion if its first delta was lost then.
+    // Mark the stream as deleted. If its first delta was lost, it was still unknown when its deletion was applied.
     if (stream !== undefined && !before.listed.includes(incarnation))
       streams.set(incarnation, { deletedMs: catalogues.at(-1)?.takenMs ?? stamp, ...stream });
   }
@@ -115,7 +115,7 @@ export async function applyDelta(
   state = withLossesAfter(state, source, { ignored, ends, repaired: round?.repaired ?? [] });
   const withTime = (each: string) => [each, completeMsOf(state, each) ?? null] as const;
   if (round === undefined && number > before.sequence) {
-    // The round may never finish, and the recent upload must not make these streams look complete.
+    // Record these streams as behind. The round may never finish, and its upload must not make them look complete.
     const unfinished = pieces.map(({ incarnation }) => withTime(incarnation));
     return { ...state, behind: { ...state.behind, ...Object.fromEntries(unfinished) } };
   }
@@ -127,7 +127,7 @@ export async function applyDelta(
 
 function timesAfter(before: HistoryState, { number, stamp }: ObjectName): Partial<HistoryState> {
   const { sequence, uploadedMs = 0, earliestMs = 0, clockReset } = before;
-  // Release 0.4.0 took `earliestMs` from the clock, even if nothing was uploaded at that time.
+  // Check `earliestMs` for a clock reset too, because 0.4.0 took it from the clock even if nothing was uploaded then.
   const fromMs = clockReset === undefined ? Math.max(uploadedMs, earliestMs) : uploadedMs;
   if (number <= sequence || fromMs - stamp < CLOCK_RESET_MS) return { uploadedMs: Math.max(uploadedMs, stamp) };
   return { uploadedMs: stamp, clockReset: { fromMs, toMs: stamp } };

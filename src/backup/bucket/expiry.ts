@@ -50,7 +50,7 @@ export async function expired(generation: Generation, state: HistoryState, cutof
     if ((endMsOf(stream, listed) ?? cutoffMs) < cutoffMs) continue;
     streams.push((await generation.attempt(expiredStream(generation, stream, cutoffMs))) ?? stream);
   }
-  // The cutoff itself would be in the future if the clock is ahead.
+  // Derive the earliest restore point from recorded times, because the cutoff is in the future if the clock is ahead.
   const earliestMs = [
     ...state.catalogues.slice(1).map(({ takenMs }) => takenMs),
     ...state.streams.flatMap((each) => [

@@ -39,7 +39,7 @@ export async function chooseHistory(
   let chosen = latest;
   for (let parent = parentOf(chosen, all); parent && throughMs !== undefined; parent = parentOf(chosen, all)) {
     if (!hasData(parent) || (await hadTakenOver(chosen, parent.view, throughMs))) break;
-    // A history that was named stays usable if its ancestor is not.
+    // Stop at a corrupt ancestor, so that a history that the caller named stays usable.
     if (id !== undefined && new History(parent, []).damages.length > 0) break;
     if (parent.keyError !== undefined) throw parent.keyError;
     chosen = parent;
@@ -69,7 +69,7 @@ export async function recordSuccessor(
 
 async function loadAll(store: ObjectStore): Promise<LoadedHistory[]> {
   const all: LoadedHistory[] = [];
-  // If one listing omitted a successor, its ancestor would be restored instead.
+  // List twice, because if one listing omitted a successor, its ancestor would be restored instead.
   for (const id of new Set([...(await historyIdsIn(store)), ...(await historyIdsIn(store))])) {
     const objects = new HistoryObjects({ store }, id);
     try {

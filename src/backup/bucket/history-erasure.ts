@@ -33,7 +33,7 @@ export async function eraseInHistory(store: ObjectStore, erasure: BucketErasure)
     ranges: [...counters.ranges()],
     ...(recurring.size > 0 && { recurring: { records: recurring.encode(), through: 0 } }),
   }));
-  // No cluster could upload this again, so it must not depend on one object.
+  // Write the erasures twice, because no cluster could upload them again if one object were lost.
   for (let copy = 0; copy < 2; copy++) await deltas.finish({ erasures });
   if (!purges) return;
 

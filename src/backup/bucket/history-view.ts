@@ -44,7 +44,7 @@ export async function loadView(
   for (let listing = await listLog(objects, known); ; ) {
     const view = await viewOfListing(objects, listing, known, maxDeltaBytes);
     if (view.skipped.length + view.state.lost.length === 0) return view;
-    // Listed objects can also be missing because a merge has replaced them since.
+    // List again, because a merge may have replaced the missing objects since the last listing.
     listing = await listLog(objects);
     if (newestManifestIn(listing) === view.manifests.at(-1)?.name) return view;
   }
@@ -65,7 +65,7 @@ export async function listLog(objects: HistoryObjects, known = EMPTY_VIEW): Prom
   if (hasAllOf(earlier, known)) return earlier;
   let later = await objects.list('log');
   for (let tries = 0; newestManifestIn(earlier) !== newestManifestIn(later); tries++) {
-    // A busy cluster can merge faster than a long listing ends.
+    // Limit the attempts, because a busy cluster can merge during every long listing.
     if (tries === RELISTINGS) return later;
     [earlier, later] = [later, await objects.list('log')];
   }

@@ -144,7 +144,7 @@ export class HistoryWriter {
     const round = { source, deltas, catalogueIndex, objectBytes: objects.objectBytes };
     const stored = byIncarnation(state);
     const outcomes = new Map<string, Outcome>();
-    // A deposed writer may still list streams that were deleted.
+    // Upload only the listed streams, because a deposed writer's catalogue may still have deleted ones.
     const waiting = current.copy.streams.filter(({ incarnation }) => listed.has(incarnation)).values();
     let diverged: string | undefined;
     const work = async (): Promise<void> => {
@@ -295,7 +295,7 @@ async function copyRecords(round: Round, stream: CopiedStream, stored: StreamSta
       }
     }
   } finally {
-    // The records that arrived before an error may be gone by the next round.
+    // Upload the records that arrived before an error too, because they may be gone by the next round.
     await flush();
   }
   return { kind: end.confirmed && (tail?.index ?? -1) >= end.throughIndex ? 'complete' : 'unconfirmed', tail };

@@ -128,7 +128,7 @@ export class History {
     this.scopedDamages = [
       ...(origin ? [] : [{ message: keyError?.message ?? `${objects.urlOf('log/history-*')} is missing or corrupt` }]),
       ...damagesOf(objects, view),
-      // A successor's lost records may have held erasures of any stream.
+      // Report a successor's corruption for all streams, because its lost records may have held erasures of any stream.
       ...successors
         .flatMap((each) => damagesOf(each.objects, each.view))
         .map((each) => (each.streams?.length ? { message: each.message } : each)),
@@ -177,7 +177,7 @@ export class History {
       if (!isDataLoss(error)) throw error;
       damage = error;
       const streams = await this.inferStreams(at, throughMs);
-      // An older version's accounts may have been revoked.
+      // Do not take the accounts from an older catalogue, because they may have been revoked since.
       return {
         clusterId: this.summary.clusterId,
         index: 0,
@@ -189,7 +189,8 @@ export class History {
     const following = next && ((await this.listedIn(at + 1)) ?? (await this.inferStreams(at + 1, throughMs)));
     const backups = new Map(this.streams.map((stream) => [stream.incarnation, stream]));
     const byName = new Map(catalogue.streams.map((listed) => [listed.name.toLowerCase(), listed]));
-    // A stream is listed only by the round after its creation, but its events show that it existed.
+    // Add the streams of the next catalogue that already had events. A stream is listed only by the round
+    // after its creation.
     for (const listed of following ?? []) {
       const name = listed.name.toLowerCase();
       if (byName.get(name)?.incarnation === listed.incarnation) continue;
@@ -202,7 +203,8 @@ export class History {
       return backup === undefined ? [] : [{ listed, backup }];
     });
     const missing = all.filter(({ incarnation }) => !backups.has(incarnation));
-    // Each round compares the accounts, but uploads them only if they have changed.
+    // The newest catalogue is valid as of the last upload, because each round uploads the accounts if they
+    // have changed.
     const isCurrent = stored === catalogues.at(-1) && this.damages.length === 0;
     const takenMs = Math.max(stored.takenMs, isCurrent ? Math.min(this.state.roundMs ?? 0, throughMs) : 0);
     return { catalogue, damage, takenMs, streams, missing };

@@ -44,7 +44,7 @@ export class Maintenance {
   private readonly options: MaintenanceOptions;
   private readonly id: string;
   private audited = { generation: -1, atMs: 0 };
-  /** Since when every audit has found a problem. */
+  /** The time since which every audit has found a problem. */
   private troubledMs: number | undefined;
   /** The objects that the next audit reads, because they could not be read before. */
   private suspects: ReadonlySet<string> = new Set();
@@ -96,9 +96,9 @@ export class Maintenance {
     // The number of passes is limited, so that a steady backlog does not postpone the sweep.
     for (let pass = 0; pass < LIMITS.backupSmallObjects; pass++) {
       const removes: boolean = this.hasRemovals(view, removals);
-      // Removed data can be deleted only once another manifest follows.
+      // Run another pass after a removal, because the removed data can be deleted only once another manifest follows.
       if (!removes && !hasRemoved && !this.needsManifest(view)) break;
-      // A manifest that lacks data would cause that data to be deleted.
+      // Do not merge an incomplete view, because the sweep would delete the data that the new manifest omits.
       if (hasLostManifests(view)) break;
       view = await this.writeManifest(view, removes ? removals : NO_REMOVALS);
       hasRemoved = removes;
@@ -133,7 +133,8 @@ export class Maintenance {
     const isRepeat = !removes && repairs === undefined && unmergedDeltasOf(view).length + view.skipped.length === 0;
     if (!isRepeat) state = await merged(generation, state, removes);
     if (generation.damages.size > 0) {
-      // Objects also disappear if another writer has replaced them.
+      // Look for a newer manifest before recording a loss, because another writer may have replaced the
+      // missing objects.
       const latest = await loadView(objects, view);
       if (latest.manifests.at(-1)?.name !== view.manifests.at(-1)?.name) return latest;
     }

@@ -37,7 +37,7 @@ export async function hadTakenOver(successor: LoadedHistory, parent: HistoryView
   if (timeMs >= (view.state.catalogues[0]?.takenMs ?? Number.POSITIVE_INFINITY)) return true;
   if (timeMs < (view.origin?.createdMs ?? 0)) return false;
   if (!outlivedRestore(parent.state.uploadedMs, view)) return true;
-  // It may have served before its backup began.
+  // Look for the successor's own events, because it may have served before its backup began.
   const reader = new HistoryReader(successor.objects, view);
   for (const stream of view.state.streams) if (await unlessDataLoss(hadAppended(reader, stream, timeMs))) return true;
   return false;

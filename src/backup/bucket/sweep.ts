@@ -7,7 +7,7 @@ import type { HistoryView } from './history-view.js';
 import type { ObjectName } from './object-names.js';
 
 const DELETES_AT_ONCE = 8;
-/** For each kind of object. It limits the requests during an outage or a long lock. */
+/** The limit of refused deletions per kind of object. It saves requests during an outage or a long lock. */
 const REFUSALS_MAX = 32;
 
 type SweepResult =
@@ -57,7 +57,7 @@ export async function sweep(
   for (const [at, manifest] of manifests.entries()) {
     const next = manifests[at + 1];
     if (next === undefined || manifest.number >= generation - 1) break;
-    // A purge counts as complete once the manifests before it are gone.
+    // Keep a manifest while objects that the next one replaces remain, because its deletion marks a purge as complete.
     if (!(await replacesNone(objects, next, left)) || !(await remove(manifest))) break;
   }
   const [error] = refusals;
@@ -101,7 +101,8 @@ function isUnneededBy({ state, absorbed }: Manifest, generation: number): (objec
     if (used.has(name)) return false;
     if (kind === 'delta') return deltas.has(name);
     if (kind !== 'upload') return number < generation;
-    // The delta that refers to an upload may still arrive, but it has no effect if the records are already there.
+    // Delete an upload only if the stream already has its records, because the delta that refers to it may
+    // still arrive.
     const stream = streams.get(incarnation);
     if (stream !== undefined) return number <= tailOfStream(stream).index;
     return !listed.has(incarnation) && stamp < state.catalogueIndex;

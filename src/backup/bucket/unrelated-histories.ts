@@ -21,7 +21,7 @@ export class UnrelatedHistories {
       try {
         if (await this.hasData(new HistoryObjects(this.bucket, id))) filled.add(id);
       } catch (error) {
-        // It may have another key. That must not stop this cluster's maintenance.
+        // Only note an unreadable history. It may use another key, which must not stop this cluster's maintenance.
         if (!(error instanceof FlotillaError)) throw error;
         unreadable.push(id);
       }

@@ -82,7 +82,8 @@ export class BackupWriter {
     this.manifest = { ...this.manifest, ...(retired && { retired }) };
     await this.commit(confirmed);
     const { files, erasureIndex = 0, purgedThrough = 0 } = this.manifest;
-    // A purge would delete the merged files at once. Older files are left as earlier releases wrote them.
+    // Merge nothing while a purge is pending, because it would delete the merged files at once. Older files
+    // are left as earlier releases wrote them.
     const recent = erasureIndex > purgedThrough ? [] : files.slice(-2 * LIMITS.backupSmallFiles);
     for (const group of planMerges(recent, this.fileBytes, LIMITS.backupSmallFiles)) {
       if (group.length === 1) continue;

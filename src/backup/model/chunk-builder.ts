@@ -47,7 +47,7 @@ export class ChunkBuilder {
   private ancestry: Ancestry;
   private before: LogTail;
   private last: LogRecord | undefined;
-  /** It grows on demand, because a cluster may have thousands of small streams. */
+  /** The buffer grows on demand, because a cluster may have thousands of small streams. */
   private buffer = Buffer.alloc(0);
   private used = 0;
   private noted = noNotes();

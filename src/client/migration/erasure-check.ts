@@ -60,7 +60,7 @@ export async function requireErasable(
         const through = isDerived ? migratedThrough(context, kind, name, recorded, signal) : recorded?.checkedThrough;
         positions.push((await through) ?? '');
       }
-      // A migration that accepts invalid events passes them without adding tags.
+      // Check from the start if a migration accepted invalid events, because it added no tags to them.
       const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');
       await requireNoneMissed(context, kind, selector, verified, { after, names, invalidIds, signal });
     });

@@ -21,10 +21,10 @@ export function schemaHashOf(schema: StandardSchema): string {
       target: 'draft-2020-12',
       ...(vendor === 'zod' && { libraryOptions: { unrepresentable: 'any' } }),
     };
-    // A schema of Valibot is plain data.
+    // Hash a Valibot schema directly, because it is plain data.
     const description = jsonSchema?.input(options) ?? (vendor === 'valibot' ? schema : undefined);
     if (description === undefined) return '';
-    // A default may be generated, and then differs in each process.
+    // Ignore the values of defaults, because a generated one differs in each process.
     return hashOf(JSON.stringify(description, (key, value) => (key === 'default' ? true : value)));
   } catch {
     return '';

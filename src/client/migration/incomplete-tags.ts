@@ -11,7 +11,7 @@ export async function warnOfIncompleteTags(
 ): Promise<void> {
   const selected = tagsIn(selector);
   if (selected.length === 0) return;
-  // The erasure has succeeded, and its caller may lack the permission to read.
+  // Ignore a failure, because the erasure has succeeded and its caller may lack the permission to read.
   const definitions = await definitionsByGlob(context, signal).catch(() => undefined);
   for (const { template, tags, invalidIds } of definitions?.values() ?? [])
     for (const { name, pending } of tags) {

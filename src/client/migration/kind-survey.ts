@@ -135,7 +135,7 @@ export class KindSurvey {
     const changes = isNew ? changesBetween(this.recorded, this.description) : [];
     for (const [tag, { recorded, events }] of this.tags) {
       const isAdded = recorded === undefined || (isNew && recorded.removed);
-      // A name that no event lacks is news only if the definition has changed.
+      // Report a tag name that no event lacks only if the definition has changed.
       if (events === 0 && !(isAdded && isNew && this.recorded !== undefined)) continue;
       const isOrderKey = events > 0 && this.description.orderBy === `${tag}:`;
       const message =
@@ -168,7 +168,7 @@ export class KindSurvey {
       const before = completeThrough(tag);
       return {
         name,
-        // The events of a newer version may lack the tag, and only a newer release can tell.
+        // Do not advance past events of a newer version, because only a newer release can check their tags.
         completeThrough: this.hasNewerEvents || this.isUnstable || through < before ? before : through,
         pending: through < endId && (recorded?.pending ?? this.recorded !== undefined),
         removed: false,

@@ -23,7 +23,7 @@ import { typeProblems } from './type-consumers.js';
 
 const checkMigrateOptions = optionsCheck<MigrateOptions>(
   { dryRun: 'boolean', validate: 'any', accept: 'any', onProgress: 'function', signal: 'signal' },
-  // A misspelled `dryRun` must not change the stream.
+  // Refuse every unknown option, so that a misspelled `dryRun` cannot change the stream.
   { refused: /(?:)/ },
 );
 
@@ -64,7 +64,7 @@ export class Migration {
       // This needs `read` for all namespaces. A caller that sees only some events cannot declare a tag complete.
       await this.client.channels({ limit: 1, signal });
     }
-    // Fetched before the end, so that no recorded position is after it.
+    // Fetch the definitions before the end of the stream, so that no recorded position is after that end.
     const recorded = await definitionsByGlob(context, signal);
     this.endId = await endIdOf(context, signal);
     const surveys = catalog.kinds.map(
@@ -80,7 +80,7 @@ export class Migration {
     if (dryRun) return { changes, problems };
 
     this.requireAccepted(problems, surveys);
-    // Void progress must be reset before any tag is added, because added tags hide the evidence from the next run.
+    // Reset invalid progress before adding tags, because the added tags would hide it from the next run.
     await this.record(surveys, '');
     const untagged = surveys.filter((survey) => survey.untagged > 0);
     const totalEvents = untagged.reduce((sum, survey) => sum + survey.untagged, 0);
@@ -109,7 +109,7 @@ export class Migration {
         this.checked += events.length;
         this.options.onProgress?.({ phase: 'checking', events: this.checked, totalEvents: undefined });
       }
-      // A scan can reveal a new tag or a changed value, which earlier events may also need.
+      // Scan earlier events too if the scan has revealed a new tag or a changed value, which they may also need.
       await this.scan(some.filter(({ scanAfter = after }) => scanAfter < after));
     }
   }
@@ -139,7 +139,7 @@ export class Migration {
           searches = 0;
           await sending;
           sending = send(page.splice(0));
-          // The next page is read meanwhile, so a failure is not awaited at once.
+          // Prevent an unhandled rejection, because the result is awaited only after the next page is read.
           sending.catch(() => undefined);
         }
     } finally {
@@ -178,7 +178,8 @@ export class Migration {
       const matches = (each: (typeof accept)[number]): boolean =>
         typeof each === 'string' ? each === code : each.code === code && each.template === template;
       if (accept.some(matches)) continue;
-      // A release that is rolled back to must start, and its code cannot be changed to accept the problem.
+      // Only warn after a rollback: the earlier release must start, and its code cannot be changed to accept
+      // the problem.
       const survey = surveys.find(({ description }) => description.template === template);
       if (survey?.standing === 'earlier')
         warnOnce('FLOTILLA_NEWER_MIGRATION', `a later release has run migrate(); ${message}`);

@@ -15,7 +15,7 @@ export function outdatedProjectionCheck(
     for (const [projection, query] of unwarned) {
       const { name, checkpoint = '', instance } = projection;
       const { id, namespace, type, tags } = event;
-      // An active instance may be ahead of its checkpoint.
+      // Rely on the checkpoint only if no instance is active, because an instance may be ahead of it.
       if ((instance === undefined && id > checkpoint) || matchesQuery(query, { namespace, type, tags })) continue;
       if (!matchesQuery(query, { namespace, type, tags: canonicalTags([...tags, ...added]) })) continue;
       unwarned.delete(projection);

@@ -63,7 +63,7 @@ export class OutdatedReads implements TagReads {
     try {
       const now = new EventRead(this.context, { backwards: true, limit: 1, consistency: 'confirmed' });
       await readEach(this.context, now, () => true);
-      // Adding a tag starts a new generation, but so does an erasure.
+      // Only reads of an earlier generation can have missed an added tag. An erasure starts a generation too.
       const older = reads.filter(({ erasureGeneration }) => erasureGeneration !== now.erasureGeneration);
       if (older.length === 0) return;
       const definitions = [...(await definitionsByGlob(this.context)).values()];
@@ -73,7 +73,7 @@ export class OutdatedReads implements TagReads {
         read.erasureGeneration = now.erasureGeneration;
       }
     } catch {
-      // The application's own calls report an unavailable cluster.
+      // Ignore the failure, because the application's own calls report an unavailable cluster.
     }
   }
 

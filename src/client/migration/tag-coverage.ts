@@ -119,7 +119,7 @@ export class TagCoverage {
     if (this.deferred.size === 0) return this.background;
     const watches = [...this.deferred];
     this.deferred.clear();
-    // A check in flight may have started before the use.
+    // Let the checks in flight finish first, because they may have started before this use of the tag.
     this.background = Promise.all([this.background, ...watches.map(({ checking }) => checking)]).then(async () => {
       await this.check(watches.filter(({ checking, mayWarn }) => checking === undefined && mayWarn));
       this.background = undefined;

@@ -116,9 +116,9 @@ export class TagWatch {
 
   fail(error: unknown): void {
     const failure = toFlotillaError(error);
-    // A caller that may not read has nothing to retry.
+    // Stop checking if the caller lacks the permission to read, because a retry would fail too.
     if (failure.code === 'PERMISSION_DENIED') this.state = { kind: 'denied' };
-    // A restore has lost the event at which the check continued.
+    // Start over if a restore has lost the event at which the check continued.
     if (failure.code === 'POSITION_MISMATCH') this.reset();
     this.settle(this.mayRefuse ? failure : undefined);
   }
@@ -140,7 +140,7 @@ export class TagWatch {
     let sample = first;
     let gap = this.gapAmong(sample.events, after);
     if (gap === undefined && state.kind !== 'checked' && after < (this.recordedTag?.completeThrough ?? '')) {
-      // The node has skipped the migrated events, but the migration ran another function.
+      // Sample from the start. The node skipped the migrated events, but the migration ran another `tags` function.
       [sample = first] = (await fetchTagSamples(context, [this.queryAfter('')])) ?? [];
       gap = this.gapAmong(sample.events, after);
     }

@@ -221,9 +221,9 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     const own =
       stored !== undefined && isOfHistory(stored, status) && stored.generation <= generation ? stored : undefined;
     const isPartial = own?.generation === generation && counterOf(own.position) < (details?.replay?.through ?? 0);
-    // A backup from the middle of a finished replay has events after its checkpoint.
+    // Refuse a database backup from the middle of a finished replay, because it has events after its checkpoint.
     if (isPartial && own.position !== '' && !isReplaying(status)) throw new ForeignCheckpoint(status, own);
-    // An emptied database lacks the events that the replay leaves out.
+    // Refuse an emptied database during a replay, because it lacks the events that the replay leaves out.
     if (stored === undefined && isReplaying(status)) throw new ForeignCheckpoint(status, { ...status, position: '' });
     if (own?.generation === generation) return { position: positionOf(own, status), isFresh: false };
     if (pending === 'seek') return { position: checkpoint, isFresh: false };

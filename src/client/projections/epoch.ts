@@ -66,7 +66,7 @@ export class Epoch<Out, Transaction> {
 
   constructor(run: Run<Out, Transaction>, lease: Lease) {
     const { checkpoint: store, batchSize = LIMITS.projectionBatchEvents, onProgress } = run.options;
-    // `onProgress` reports committed checkpoints.
+    // Commit every batch if `onProgress` is given, because it reports only committed checkpoints.
     const repeatLimit = onProgress === undefined ? batchSize : 0;
     this.run = run;
     this.lease = lease;

@@ -214,7 +214,7 @@ export class Instance<Out, Transaction> {
       // Confirm the lease first, because a rebuild or seek may already have removed the cause of an error that would
       // end the run.
       if (!(error instanceof CallbackFailure)) await lease.confirm();
-      // The leader detects missing events itself.
+      // Do not report removed events as a failure, because the leader detects them itself.
       if (!hasCode(error, 'POSITION_REMOVED')) failure = reportOf(error, epoch.uncommitted);
       throw error;
     } finally {

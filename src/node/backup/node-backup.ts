@@ -77,7 +77,7 @@ export class NodeBackup implements BackupAgent {
     const surveys = await this.service.backupProgress.survey(this.caller, actors, 'heads');
     const heads = surveys.flatMap((survey) => survey.heads.filter(({ group }) => group === entry.group));
     const uploaded = cluster.backupPosition(entry.group, url) ?? { index: 0, lastCounter: 0 };
-    // If no replica responds, nothing shows that the backup is complete.
+    // If no replica responds, assume that an event is missing, because nothing shows that the backup is complete.
     const lastCounter =
       heads.length === 0 ? uploaded.lastCounter + 1 : Math.max(...heads.map((head) => head.lastCounter ?? 0));
     const erasureIndex = Math.max(0, ...heads.map((head) => head.erasureIndex ?? 0));
@@ -89,7 +89,7 @@ export class NodeBackup implements BackupAgent {
       this.observer.warning(
         `stream "${entry.name}" is being deleted, but its backup may lack ${missing.join(' and ')}`,
       );
-    // A complete backup needs this too, in case its newest objects are lost.
+    // Record the stream's end even if its backup is complete, so that a later loss of its newest objects is detected.
     const end = { incarnation: entry.incarnation, lastCounter, erasureIndex };
     if (cluster.has(FEATURES.deletedEnds)) await cluster.changeBackups({ kind: 'deleting', end });
   }

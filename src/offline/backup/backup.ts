@@ -129,7 +129,8 @@ async function copyLog(
     }
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
     await run.writer.finish(run.start.confirmed);
-    // The blanks of an erasure during the transfer look like a gap until its record is copied too.
+    // Repeat the transfer if an erasure ran during it, because its blanks look like a gap until its record is
+    // copied too.
     if (lastErasure <= run.start.throughIndex) return added;
   }
 }

@@ -21,7 +21,7 @@ export class ErasureSearch {
     const [newest = stream] = found.keys();
     const matcher = new ErasureMatcher(selector, selector.ids ? lastShared(stream, newest) : Number.POSITIVE_INFINITY);
     const counted = CounterSet.union([...found].map(([other, each]) => sharedRemoval(stream, other, each).counters));
-    // Added tags follow their events in the log.
+    // Collect the added tags first, because they follow their events in the log.
     for (const run of stream.runs.filter((each) => each.mayHaveAddedTags && matcher.addedTags.areNeeded))
       for await (const records of run.records()) for (const record of records) matcher.addedTags.add(record);
 

@@ -228,7 +228,8 @@ async function accountsAt(
     const outdated = then.filter((account) => !isDeepStrictEqual(account, accountNamed(now, account.name)));
     const names = outdated.map(({ name }) => name).join(', ');
     if (names !== '') warnings.add(`${what} that were revoked or changed later work as before again: ${names}`);
-    // An account is uploaded up to one interval after its creation.
+    // Add later uploads of accounts that existed then, because an account is uploaded up to one interval
+    // after its creation.
     return [...then, ...now.filter(({ name, createdMs }) => createdMs <= throughMs && !accountNamed(then, name))];
   };
   return {

@@ -59,11 +59,11 @@ export function withoutRetention(chunks: RecordChunks, begin: LogTail): RecordCh
       case 'settings':
         return settingsCommand(ANY_ACTOR, { ...decodeSettings(payload), changes: {} });
       case 'erasure':
-        // A replica purges all events before `firstCounter`, because they had expired.
+        // Reset `firstCounter`, or a replica would purge the restored events before it as expired.
         return { kind, payload: encodeErasure({ ...decodeErasure(payload), firstCounter: 1 }) };
       case 'aggregate-snapshot':
       case 'attributed-snapshot':
-        // The state may have been folded without the deleted events.
+        // Drop the snapshot if retention had deleted events, because its state may have been folded without them.
         return hasDeleted ? NO_OP : undefined;
       default:
         return undefined;

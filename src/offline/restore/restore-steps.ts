@@ -6,7 +6,7 @@ import type { RestoredContents } from './restore-stream.js';
 
 export function notesOf({ cluster }: RestorePlan): RestoreNotes {
   const { users = 0, apiKeys = 0, takenAt = '' } = cluster?.summary.accounts ?? {};
-  // With this many nodes, the cluster survives a failure again. More is a question of capacity.
+  // Advise only as many nodes as the cluster needs to survive a failure again. Further nodes add capacity.
   const nodes = Math.min(cluster?.nodes ?? 1, LIMITS.streamReplicasDefault);
   return {
     ...(nodes > 1 && { nodes: String(nodes) }),

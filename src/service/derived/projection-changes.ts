@@ -105,7 +105,7 @@ function keptBySeek(
 ): Pick<Projection, 'base' | 'build' | 'skipped'> {
   if (found === undefined) return { base: state.appliedIndex + 1 };
   const { build, skipped = [] } = found;
-  // A backup of the database from the middle of a replay has events after its checkpoint.
+  // Invalidate the database's backups after a replay, because one taken during it has events after its checkpoint.
   const base = found.coverage?.replay === undefined ? (found.base ?? found.generation) : state.appliedIndex + 1;
   const kept = skipped.filter((id) => id <= checkpoint || id > found.checkpoint);
   return { base, ...(build && { build }), ...(kept.length > 0 && { skipped: kept }) };
@@ -184,7 +184,8 @@ export async function changeFilter(
     previous,
     checked: checkpointCounter(checkpoint),
   };
-  // A request covers only the events that were missed when it was made.
+  // Cancel a requested replay if the filter gains namespaces, because the request covers only the events
+  // missed until then.
   const coverage = revised(found, {
     ...found.coverage,
     wanted: wanted === 'requested' && addedNamespaces(found.filter, filter) ? undefined : wanted,

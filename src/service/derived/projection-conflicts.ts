@@ -25,7 +25,7 @@ export function retryingConflicts<Context extends StreamContext, Request extends
         return await change(context, request);
       } catch (error) {
         if (!(error instanceof ConcurrentChange) || attempt === MAX_ATTEMPTS) throw error;
-        // The change was not meant for another projection that has taken this name.
+        // Do not retry if another projection has taken this name, because the change was not meant for it.
         if (projections.get(request.name)?.created !== created) throw error;
       }
     }

@@ -61,7 +61,7 @@ export function coverageAt(
   if (spans.length === 0) return revised(projection, { ...coverage });
   const ledger = coverage?.ledger && retainedFrom(coverage.ledger, first.firstCounter);
   if (!isLedgerFull(ledger)) return revised(projection, { ...coverage, ledger: withEntries(ledger, spans) });
-  // A running replay still needs its entries.
+  // Discard the full ledger, unless a running replay still needs its entries.
   return revised(projection, {
     ...coverage,
     exactAfter: state.lastCounter,
@@ -69,7 +69,7 @@ export function coverageAt(
   });
 }
 
-/** Only a replay leaves a ledger uncompacted, until the checkpoint has passed it. */
+/** Compacts the ledger. During a replay, it is left unchanged until the checkpoint has passed its entries. */
 export function compactedAt(projection: Projection, coverage: Coverage, checkpoint: string): Coverage {
   const position = isReplaying(projection) ? checkpointCounter(checkpoint) : Number.POSITIVE_INFINITY;
   return { ...coverage, ledger: coverage.ledger && compacted(coverage.ledger, projection.filter, position) };

@@ -52,7 +52,7 @@ export class ProjectionLeases {
     const isInvalid = (account: AccountRef): boolean => !isValidAccount(account, cluster.state);
     const suspects = [this.account, ...projections.flatMap((each) => this.ownerOf(each) ?? [])].filter(isInvalid);
     if (suspects.length === 0) return;
-    // This node may not have applied the creation of the account yet.
+    // Catch up with the leader, because this node may not have applied the creation of the account yet.
     await cluster.group.confirmReadIndex();
     this.revoked = suspects.filter(isInvalid);
     if (this.revoked.includes(this.account))

@@ -30,7 +30,8 @@ export async function resolveMissed({ stream, scope }: StreamContext, name: stri
   const obstacle = isReplay ? obstacleTo(stream, found, current, missed) : undefined;
   if (obstacle !== undefined) throw obstacle;
   const dropped = withMissedDropped(current.ledger);
-  // Until the next commit has entered the change of the filter, compaction would remove what was dropped.
+  // Omit `until` to prevent compaction while a filter change is pending. Until the next commit records that
+  // change, compaction would remove the entries that mark the missed events as dropped.
   const ledger = found.growth === undefined || isReplaying(found) ? dropped : { entries: dropped.entries };
   const coverage = isReplay
     ? revised(found, { ...found.coverage, wanted: 'requested' })
@@ -88,7 +89,8 @@ export async function commitWithCoverage(
 ): Promise<void> {
   const { missed } = projection;
   let coverage = coverageAt(stream, projection, reached, missed !== undefined);
-  // The application's database was restored from a backup, which the ledger does not describe.
+  // Discard the ledger if the checkpoint moves back. The application's database was then restored from a
+  // backup, which the ledger does not describe.
   if (checkpointCounter(checkpoint) < checkpointCounter(projection.checkpoint) && !isReplaying(projection))
     coverage = revised(projection, { exactAfter: stream.state.lastCounter });
   if (startsReplay && (await startReplay(stream, projection, coverage, reached))) return;
@@ -122,7 +124,7 @@ async function startReplay(
     ...{ name, epoch, filter, incarnation: stream.group.incarnation },
     pending: 'seek',
     checkpoint: await checkpointThrough(stream, position),
-    // An earlier backup of the application's database lacks the replayed events.
+    // Invalidate earlier backups of the application's database, because they lack the replayed events.
     base: stream.state.appliedIndex + 1,
     coverage: { ...coverage, wanted: undefined, replay, ledger: withEntries(coverage.ledger, [handled, 'reopen']) },
     ...{ ...(limitedTo && { limitedTo }), ...(skipped && { skipped }), ...(build && { build }) },

@@ -122,7 +122,7 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   if (definitions !== undefined) await recordDefinitions(stream, find(), definitions);
   const found = find();
   requireResumable(stream, found, grown ?? wanted);
-  // This instance would handle the events after the checkpoint a second time.
+  // Keep an instance without replay support on standby, or it would repeat the events after the checkpoint.
   if (isReplaying(found) && request.replays === undefined)
     return { ...(await statusFor(context, found)), instance: '' };
   const isOwn = leases.isOwn(found, instance);
@@ -196,7 +196,7 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   checkProjectionName(instance, 'instance');
   const isPlain = defersCommits(view) && hasPlainCommit(stream, request);
   const isDeferrable = isPlain && request.commit?.deferrable === true;
-  // Committing proves the leadership too.
+  // A plain commit needs no read barrier, because committing proves the leadership too.
   if (!isPlain) await stream.group.confirmReadIndex();
   leases.updateRemnant(name, instance, release);
   const readable = namespacesFor(uncounted(caller), 'read', request.stream);
