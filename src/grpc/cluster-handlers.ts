@@ -1,3 +1,4 @@
+import { ignoreFailure } from '../base/index.js';
 import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
 import type { ClusterUseCases, FetchNodeStatus, NodeRole } from '../service/index.js';
 import { proto, SUPPORTED_VERSIONS } from '../wire/index.js';
@@ -82,8 +83,9 @@ const fetchStatusOver =
       if (status === undefined || actorId !== actor) return undefined;
       const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);
       return { ...status, role };
-    } catch {
+    } catch (error) {
       // Any failure is reported as an unreachable node.
+      ignoreFailure(error);
       return undefined;
     } finally {
       clearInterval(timer);

@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ignoreFailure } from '../base/index.js';
 import type { NodeParts } from './node-parts.js';
 
 type Directory = NodeParts['directory'];
@@ -32,13 +33,14 @@ export class DirectoryOrigin {
     try {
       if (disk.isOfHost === true && (await this.recorded()) === undefined)
         await disk.writeFile(this.path, Buffer.from(await this.own()));
-    } catch {
+    } catch (error) {
       // The next call tries again.
+      ignoreFailure(error);
     }
   }
 
   private async recorded(): Promise<string | undefined> {
-    const content = await this.directory.disk.readFile(this.path).catch(() => undefined);
+    const content = await this.directory.disk.readFile(this.path).catch(ignoreFailure);
     const text = Buffer.from(content ?? []).toString();
     return text.startsWith(this.scope) ? text : undefined;
   }

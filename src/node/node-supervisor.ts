@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.js';
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
 import { isCopyError } from '../peer/index.js';
 import {
@@ -190,7 +190,7 @@ export class NodeSupervisor {
     this.run.node?.fail(loss);
     this.settle({ error: loss });
     // Ignore the error. Closing fails because the directory is lost, which is already reported.
-    this.abort().catch(() => undefined);
+    this.abort().catch(ignoreFailure);
   }
 
   private async release(): Promise<void> {

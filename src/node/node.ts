@@ -1,5 +1,12 @@
 import { withTimeout } from '../async/index.js';
-import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
+import {
+  DESCRIPTOR_LIMIT_MIN,
+  FlotillaError,
+  ignoreFailure,
+  LIMITS,
+  type Member,
+  unrestricted,
+} from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
@@ -306,7 +313,10 @@ export class FlotillaNode implements NodeBackend {
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
     // A failing disk is reported elsewhere, and `doctor` repeats both checks.
-    await Promise.allSettled([this.backup?.checkAtStart(), this.warnIfCopied(member, isServing)]);
+    await Promise.all([
+      this.backup?.checkAtStart().catch(ignoreFailure),
+      this.warnIfCopied(member, isServing).catch(ignoreFailure),
+    ]);
   }
 
   private async warnIfCopied(member: ClusterMember, isServing: () => boolean): Promise<void> {

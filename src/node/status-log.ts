@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ActorId, type Caller, FlotillaError, LIMITS, unrestricted } from '../base/index.js';
+import { type ActorId, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import { DEFAULT_STREAM, shorten } from '../event/index.js';
 import type { Logger } from '../raft-group/index.js';
@@ -102,7 +102,7 @@ export class StatusLog {
     const { signal } = this.stopped;
     while (!signal.aborted && this.waiting.size + this.dropped > 0) {
       await this.writeSome(writer);
-      await sleep(LIMITS.statusIntervalMs, undefined, { signal, ref: false }).catch(() => undefined);
+      await sleep(LIMITS.statusIntervalMs, undefined, { signal, ref: false }).catch(ignoreFailure);
     }
     this.isWriting = signal.aborted;
   }

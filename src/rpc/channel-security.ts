@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
-import { type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
+import { type FlotillaError, ignoreFailure, invalidArgument, messageOf, present } from '../base/index.js';
 import { type DialledServer, deferredCredentials } from './grpc-internals/deferred-credentials.js';
 import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
 import { FINGERPRINT_MISMATCH } from './grpc-internals/status-texts.js';
@@ -114,7 +114,7 @@ function pinnedParts(fingerprints: readonly string[], identity: Identity | undef
   };
   const choose = async (server: DialledServer): Promise<ChannelParts> => {
     // A node presents the cluster's CA for the fixed name, but a proxy may refuse every name except its own.
-    if (roots.size < fingerprints.length && !(await learn(server, NODE_NAME).catch(() => false)))
+    if (roots.size < fingerprints.length && !(await learn(server, NODE_NAME).catch(ignoreFailure)))
       await learn(server, server.name);
     if (parts === undefined) throw new Error(FINGERPRINT_MISMATCH);
     return parts;

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { WeightedSemaphore } from '../async/index.js';
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS } from '../base/index.js';
 
 /** Called for each message in order. If it returns a promise, the next message waits until that settles. */
 export type OnMessage<Message> = (message: Message) => Promise<void> | undefined | void;
@@ -128,7 +128,7 @@ export class Outgoing<Message> {
 
 /** Prevents an unhandled rejection. A sender that ignores the promise learns of the failure in another way. */
 function observed(promise: Promise<void>): Promise<void> {
-  promise.catch(() => undefined);
+  promise.catch(ignoreFailure);
   return promise;
 }
 

@@ -1,4 +1,4 @@
-import { FlotillaError, messageOf } from '../base/index.js';
+import { FlotillaError, ignoreFailure, messageOf } from '../base/index.js';
 
 /** Holds an earlier `authorization` value. The node moves the open calls that use it to the token of this call. */
 export const RENEWS_HEADER = 'flotilla-renews';
@@ -95,7 +95,7 @@ export class TokenSource {
 
   private renewEarly(): void {
     // Ignore the failure, because the current token is still valid and the renewal is retried.
-    this.fetch().catch(() => undefined);
+    this.fetch().catch(ignoreFailure);
   }
 
   private fetch(): Promise<IssuedToken> {

@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.js';
+import { ignoreFailure, LIMITS } from '../base/index.js';
 import { checkNewEvent, type NewEvent, shorten, withOccurrence } from '../event/index.js';
 
 const REASON_LENGTH = 512;
@@ -34,7 +34,8 @@ function attributesFit(event: NewEvent): boolean {
   try {
     checkNewEvent({ ...event, namespace: '/copy' }, { eventDataBytes: Number.POSITIVE_INFINITY }, 'copy');
     return true;
-  } catch {
+  } catch (error) {
+    ignoreFailure(error);
     return false;
   }
 }

@@ -69,6 +69,30 @@ export function postponedWork(root: string): Finding[] {
   );
 }
 
+/** Each reports the same rejection in another way. Rethrowing it too would end the host of an embedded store. */
+const REPORTED_ELSEWHERE = new Set([
+  'src/http/websocket/socket-session.ts',
+  'src/node/embedded/store.ts',
+  'src/peer/inbound-streams.ts',
+  'src/peer/outbound-streams.ts',
+  'src/rpc/client-call.ts',
+  'src/service/groups/group-member.ts',
+  'src/service/read/read-request.ts',
+  'src/sim/simulation.ts',
+  'src/storage/log/segmented-log.ts',
+  'src/storage/storage.ts',
+  'src/stream/event-index/index-tree.ts',
+]);
+
+export function hiddenAssertions(root: string): Finding[] {
+  return matches(
+    root,
+    (path) => /^src\/(?!client\/)/.test(path) && !REPORTED_ELSEWHERE.has(path),
+    /\.catch\(\(\) => (?:undefined|\{\})\)/,
+    'it would hide a failed assertion; use ignoreFailure',
+  );
+}
+
 /** Finds absolute paths of the local checkout and host names of package registries. */
 export function tracesOfWorkplace(root: string): Finding[] {
   const around = dirname(root);

@@ -8,6 +8,7 @@ import { callbacksIntoDecisions, impurities } from './pure-rules.js';
 import {
   type Finding,
   foldersWithoutEntry,
+  hiddenAssertions,
   postponedWork,
   shellSyntax,
   tracesOfWorkplace,
@@ -51,6 +52,7 @@ test('no file or directory has a vague name such as utils', () => none(vagueName
 test('every directory of src has an index.ts', () => none(foldersWithoutEntry(ROOT)));
 test('no test is skipped or marked as only', () => none(unrunTests(ROOT)));
 test('the source has no markers of postponed work and no suppressed compiler errors', () => none(postponedWork(ROOT)));
+test('the node ignores failures only with ignoreFailure', () => none(hiddenAssertions(ROOT)));
 test('no file contains local paths or registry hosts', () => none(tracesOfWorkplace(ROOT)));
 test('pure folders use no clock, randomness, async code or process state', () => none(impurities(ROOT)));
 test('pure folders take no injected callbacks', () => none(callbacksIntoDecisions(ROOT)));

@@ -213,6 +213,7 @@ test('the tidy rules detect wide lines, vague names, skipped tests, bad titles a
     ['test/api/service.test.ts', `test${'.'}skip('later', () => undefined);\n`, rules.unrunTests],
     ['test/api/group.test.ts', `test('later', { ${'todo'}: true }, () => undefined);\n`, rules.unrunTests],
     ['src/node/later.ts', `// ${'TO'}DO: soon\n`, rules.postponedWork],
+    ['src/node/quiet.ts', 'work().catch(() => undefined);\n', rules.hiddenAssertions],
     ['docs/start.md', `Run ${tree}/start.\n`, rules.tracesOfWorkplace],
   ];
   for (const [path, content, rule] of planted) {

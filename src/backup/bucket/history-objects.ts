@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { runSliced, TimeSlicer } from '../../async/index.js';
-import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, type Work } from '../../base/index.js';
 import type { ObjectStore } from '../../objects/index.js';
 import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../wire/index.js';
 import { corruptionError, openingChunk } from '../model/chunks.js';
@@ -74,7 +74,7 @@ export class HistoryObjects {
     const probe = this.newName('single', 0, utcMs);
     await this.put(probe, {});
     // A bucket may lock young objects. No manifest refers to this one, so a sweep deletes it later.
-    await this.delete(probe.name).catch(() => undefined);
+    await this.delete(probe.name).catch(ignoreFailure);
   }
 
   delete(name: string): Promise<void> {

@@ -1,5 +1,5 @@
 import type { SerialQueue } from '../../async/index.js';
-import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   CARRIED,
   type CallContext,
@@ -346,7 +346,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
 
   private whenBudgeted(): Promise<void> | undefined {
     const waiting = this.carrier.nested.unsent.whenOpen(() => this.signal);
-    waiting?.catch(() => undefined);
+    waiting?.catch(ignoreFailure);
     return waiting;
   }
 }
@@ -354,6 +354,6 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
 /** A sender that ignores the result must not cause an unhandled rejection. */
 function rejected(error: unknown): Promise<never> {
   const rejection = Promise.reject(error);
-  rejection.catch(() => undefined);
+  rejection.catch(ignoreFailure);
   return rejection;
 }

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
 import zlib from 'node:zlib';
-import { invalidArgument } from '../../base/index.js';
+import { ignoreFailure, invalidArgument } from '../../base/index.js';
 import { preferred } from './headers.js';
 import { EncodingError, zstdFrames } from './zstd-frames.js';
 
@@ -89,7 +89,7 @@ async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): Asy
         throw new EncodingError('unexpected data after the end');
     }
   } finally {
-    source.return().catch(() => undefined);
+    source.return().catch(ignoreFailure);
   }
 }
 

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { BackupWarning } from '../../backup/index.js';
+import { ignoreFailure } from '../../base/index.js';
 import { DirectoryOrigin, signsOfCopy } from '../directory-origin.js';
 import type { NodeParts } from '../node-parts.js';
 
@@ -13,7 +14,7 @@ export function dismissalPath({ path }: Directory, key: string): string {
 }
 
 async function isDismissed(directory: Directory, key: string): Promise<boolean> {
-  return (await directory.disk.readFile(dismissalPath(directory, key)).catch(() => undefined)) !== undefined;
+  return (await directory.disk.readFile(dismissalPath(directory, key)).catch(ignoreFailure)) !== undefined;
 }
 
 /** Returns the messages of the warnings that were not dismissed. */

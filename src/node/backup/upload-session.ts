@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { withTimeout } from '../../async/index.js';
 import { type BackupWarning, ContinuousBackup } from '../../backup/index.js';
-import { FlotillaError, messageOf } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.js';
 import type { BackupChange, ClusterState, UploadedStream } from '../../machine/cluster/index.js';
 import { openObjectStore } from '../../objects/index.js';
 import { catalogueCopyOf } from '../../service/index.js';
@@ -164,7 +164,7 @@ export class UploadSession {
   private async confirmCatalogue(): Promise<boolean> {
     const { group } = this.parts.cluster;
     if (group.leader === undefined) return false;
-    const index = await withTimeout(CONFIRM_TIMEOUT_MS, group.confirmReadIndex()).catch(() => undefined);
+    const index = await withTimeout(CONFIRM_TIMEOUT_MS, group.confirmReadIndex()).catch(ignoreFailure);
     return index !== undefined && group.state.appliedIndex >= index;
   }
 

@@ -1,5 +1,5 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
-import { type ActorId, LIMITS, messageOf, versionError } from '../../base/index.js';
+import { type ActorId, ignoreFailure, LIMITS, messageOf, versionError } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
@@ -83,7 +83,7 @@ export class Uploader {
     const warnings = this.session?.warnings ?? [];
     if (warnings.length === 0) return [];
     // `checkRestore` reports the history from before a recovery.
-    const { history } = await readRestoreNotes(directory).catch(() => ({ history: undefined }));
+    const history = (await readRestoreNotes(directory).catch(ignoreFailure))?.history;
     return await openWarnings(
       directory,
       warnings.filter((warning) => warning.history === undefined || !history?.includes(warning.history)),
@@ -231,8 +231,8 @@ export class Uploader {
   private async catchUp(): Promise<boolean> {
     const { cluster, member, clock } = this.parts;
     if (cluster.group.leader === undefined) return false;
-    const [{ status }] = await Promise.allSettled([member.replication.catchUp()]);
-    if (status === 'rejected' || cluster.state.clusterId === '' || this.isEnding) return false;
+    const isCurrent = await member.replication.catchUp().then(() => true, ignoreFailure);
+    if (!isCurrent || cluster.state.clusterId === '' || this.isEnding) return false;
     if (cluster.has(FEATURES.continuousBackup)) this.phase = 'running';
     else if (clock.nowMs() - this.startedMs > ACTIVATION_MS)
       throw versionError(FEATURES.continuousBackup, cluster.activeVersion);
@@ -250,7 +250,7 @@ export class Uploader {
 
   private async upload(session: UploadSession): ReturnType<UploadSession['upload']> {
     // A full or failing disk must not stop the backup.
-    await this.checkOrigin().catch(() => undefined);
+    await this.checkOrigin().catch(ignoreFailure);
     const outcome = await session.upload(() => this.isLeaving || this.isEnding);
     this.access = 'working';
     this.isProven = true;

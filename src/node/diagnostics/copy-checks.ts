@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Finding, shellCommand } from '../../base/index.js';
+import { type Finding, ignoreFailure, shellCommand } from '../../base/index.js';
 import { pauseOf } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
@@ -48,8 +48,8 @@ export async function checkCopyAtStart(
 /** Waits until the replica has applied its log. Returns false if it cannot tell. */
 async function hasNoWebhooks(stream: Stream, isServing: () => boolean): Promise<boolean> {
   for (let attempt = 0; attempt < CATCH_UP_ATTEMPTS && isServing(); attempt++) {
-    const [{ status }] = await Promise.allSettled([stream.group.confirmReadIndex()]);
-    if (status === 'fulfilled') return stream.state.groups.webhooks().length === 0;
+    const isCurrent = await stream.group.confirmReadIndex().then(() => true, ignoreFailure);
+    if (isCurrent) return stream.state.groups.webhooks().length === 0;
     await sleep(CATCH_UP_PAUSE_MS, undefined, { ref: false });
   }
   return false;

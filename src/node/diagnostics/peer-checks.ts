@@ -1,4 +1,4 @@
-import { type Finding, shellCommand } from '../../base/index.js';
+import { type Finding, ignoreFailure, shellCommand } from '../../base/index.js';
 import { RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
@@ -31,7 +31,8 @@ async function clusterAt(address: string, security: NodeParts['channel']): Promi
   const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
   try {
     return (await client.unary('getStatus', { localOnly: true }, { timeoutMs: STATUS_TIMEOUT_MS })).clusterId;
-  } catch {
+  } catch (error) {
+    ignoreFailure(error);
     return '';
   } finally {
     client.close();

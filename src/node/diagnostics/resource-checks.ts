@@ -1,5 +1,5 @@
 import { withTimeout } from '../../async/index.js';
-import { type BudgetUse, type Finding, messageOf, shellCommand } from '../../base/index.js';
+import { type BudgetUse, type Finding, ignoreFailure, messageOf, shellCommand } from '../../base/index.js';
 import { descriptorUsage, diskSpaceOf, type SpaceGuard, type SyncProbe } from '../../storage/index.js';
 
 const MIB = 1024 * 1024;
@@ -30,7 +30,7 @@ export async function checkSpace(
   path: string,
 ): Promise<Finding[]> {
   // Ignore a disk that fails or hangs, because the fsync check reports it.
-  const { totalBytes = 0 } = (await withTimeout(HUNG_DISK_MS, diskSpaceOf(path)).catch(() => undefined)) ?? {};
+  const { totalBytes = 0 } = (await withTimeout(HUNG_DISK_MS, diskSpaceOf(path)).catch(ignoreFailure)) ?? {};
   const lowBytes = Math.max(2 * thresholdBytes, Math.min(LOW_SPACE_BYTES_MAX, LOW_SPACE_SHARE * totalBytes));
   if (pressure === 'ok' && freeBytes >= lowBytes) return [];
   const text = (bytes: number): string => `${Math.round(Math.max(0, bytes) / MIB)} MiB`;

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Tinypool } from 'tinypool';
 import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { type BatchResult, type BatchTask, runBatchTask } from '../../grpc/decode-batch.js';
 import type { ScanThreads } from '../../service/index.js';
 import type { Metrics } from '../../telemetry/index.js';
@@ -66,7 +66,7 @@ export class ThreadPool implements ScanThreads {
     let result: ScanResult | undefined;
     if (this.hasRoom) {
       this.scans++;
-      result = await this.run<ScanResult>('scan', task, [task.input.buffer]).catch(() => undefined);
+      result = await this.run<ScanResult>('scan', task, [task.input.buffer]).catch(ignoreFailure);
       this.scans--;
     }
     const { tasks, fallbacks } = this.options.metrics.threads;
@@ -101,7 +101,7 @@ export class ThreadPool implements ScanThreads {
     if (nowMs - this.demand.sinceMs > LIMITS.threadIdleMs) this.demand = { steps: 0, sinceMs: nowMs };
     if (++this.demand.steps < LIMITS.threadStartSteps || nowMs < this.restartAtMs) return;
     this.state = 'starting';
-    this.run('start', {}, []).catch(() => undefined);
+    this.run('start', {}, []).catch(ignoreFailure);
   }
 
   private async decodeNow(task: BatchTask): Promise<BatchResult> {

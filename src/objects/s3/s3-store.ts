@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { XmlElement } from '@rgrove/parse-xml';
+import { ignoreFailure } from '../../base/index.js';
 import type { BucketLocation } from '../location.js';
 import {
   checkedKey,
@@ -48,7 +49,7 @@ export class S3Store implements ObjectStore {
     if ('result' in outcome) return outcome.result.body;
     if (isMissing(outcome)) return undefined;
     // If the permission to list is limited to a prefix, S3 denies access to a missing object.
-    if (outcome.code === 'AccessDenied' && !(await this.isListed(key).catch(() => true))) return undefined;
+    if (outcome.code === 'AccessDenied' && (await this.isListed(key).catch(ignoreFailure)) === false) return undefined;
     throw unavailable(`cannot read ${this.url}/${key}: ${outcome.explanation}`);
   }
 

@@ -14,7 +14,7 @@ import {
   writeBackupList,
 } from '../../backup/directory/index.js';
 import { checkpointNotesOf } from '../../backup/index.js';
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
 import type { CatalogueCopy, FlotillaClient, StreamSummary } from '../../client/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
@@ -149,7 +149,7 @@ class ClusterBackup {
       return { stream, error: toFlotillaError(error) };
     } finally {
       // A failed copy may still have left a valid, shorter backup.
-      const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
+      const manifest = (await BackupFolder.open(directory).catch(ignoreFailure))?.manifest;
       if (manifest !== undefined) this.hold(folder, manifest.clusterId);
     }
   }

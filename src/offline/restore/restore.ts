@@ -1,6 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
-import { actorId, FlotillaError, type GroupId, groupId, invalidArgument, LIMITS, term } from '../../base/index.js';
+import {
+  actorId,
+  FlotillaError,
+  type GroupId,
+  groupId,
+  ignoreFailure,
+  invalidArgument,
+  LIMITS,
+  term,
+} from '../../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../machine/cluster/index.js';
@@ -137,7 +146,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
     return { directory, clusterId, streams, ...report, nextSteps, ...deprecatedRestoredFields(streams) };
   } catch (error) {
     // If the removal fails, the next restore recreates the contents.
-    await disk.remove(path).catch(() => undefined);
+    await disk.remove(path).catch(ignoreFailure);
     throw error;
   }
 }

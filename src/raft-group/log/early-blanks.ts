@@ -1,4 +1,4 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { GroupParts } from '../group-parts.js';
 
@@ -36,7 +36,7 @@ export class EarlyBlanks {
   private async askFor(erasure: LogIndex): Promise<void> {
     this.isAsking = true;
     // After a failure, the next read asks again.
-    const end = await this.parts.readIndexes.confirm().catch(() => undefined);
+    const end = await this.parts.readIndexes.confirm().catch(ignoreFailure);
     if (end !== undefined && end < erasure) this.lost = [...this.lost, erasure];
     this.isAsking = false;
   }

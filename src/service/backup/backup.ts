@@ -1,4 +1,4 @@
-import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -94,7 +94,7 @@ async function sendRecords(
     const { count, taken } = await reader.withRecords(async () => {
       const records = await stream.group.read(next, last, LIMITS.readChunkBytes);
       const sent = sink.send({ kind: 'records', records: records.map(({ bytes }) => bytes) });
-      sent?.catch(() => undefined);
+      sent?.catch(ignoreFailure);
       return { count: records.length, taken: sent };
     });
     await taken;

@@ -1,4 +1,11 @@
-import { type Caller, FIRST_VERSION, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import {
+  type Caller,
+  FIRST_VERSION,
+  FlotillaError,
+  ignoreFailure,
+  invalidArgument,
+  messageOf,
+} from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
 import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
@@ -74,7 +81,7 @@ export class RestoreUseCases {
       await this.finish(caller, whole);
     } catch (error) {
       // The sender may have disconnected while its last part is still being stored.
-      await taking.catch(() => undefined);
+      await taking.catch(ignoreFailure);
       if (restoring !== undefined) await this.giveUp(caller, restoring);
       throw error;
     }
@@ -100,7 +107,7 @@ export class RestoreUseCases {
 
   private async giveUp(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
     // If this call fails, the next restore under the same name replaces the leftover entry.
-    await this.options.catalogue.endRestore(caller, { stream, group, isWhole: false }).catch(() => undefined);
+    await this.options.catalogue.endRestore(caller, { stream, group, isWhole: false }).catch(ignoreFailure);
     await log.abandon();
   }
 

@@ -4,6 +4,7 @@ import {
   type Caller,
   FlotillaError,
   type GroupId,
+  ignoreFailure,
   invalidArgument,
   LIMITS,
   type LogIndex,
@@ -157,7 +158,7 @@ export class ErasureUseCases {
     const response = { ...erased, ...(holders.backup && { backup: holders.backup }) };
     if (request.dryRun === true) return response;
     // Former replicas serve no reads, so they need not delay the response. Each request for progress asks them again.
-    this.askAll(caller, stream, { ...holders, current: [], ancestry: undefined }, 0).catch(() => undefined);
+    this.askAll(caller, stream, { ...holders, current: [], ancestry: undefined }, 0).catch(ignoreFailure);
     const { ancestry } = holders;
     const deleting = ancestry && { ...ancestry, ancestors: { mayDelete: true, ...ancestry.ancestors } };
     await this.askAll(caller, stream, { ...holders, former: [], ancestry: deleting }, response.erasure.lastIndex);

@@ -6,6 +6,7 @@ import {
   errorToRecord,
   FlotillaError,
   hasControls,
+  ignoreFailure,
   invalidArgument,
   LIMITS,
   logIndex,
@@ -277,7 +278,7 @@ export class MemberSession {
     const leaving = new AbortController();
     // Ignore send failures, because the receive loop reports a broken relay.
     const send = (message: RelayedRequest, bytes = 0): Promise<void> | undefined =>
-      relay.send(message, bytes)?.catch(() => undefined);
+      relay.send(message, bytes)?.catch(ignoreFailure);
     this.joined = {
       submit: (request) => this.forward(request, send),
       leave: () => {

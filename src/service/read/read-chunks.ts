@@ -1,5 +1,5 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
+import { ignoreFailure, LIMITS } from '../../base/index.js';
 import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import {
   type EncodedEvents,
@@ -27,7 +27,7 @@ export class ReaderStalled {
   constructor(taken: Promise<void>) {
     this.taken = taken;
     // Avoid an unhandled rejection if the sender ends for another reason before awaiting it.
-    taken.catch(() => undefined);
+    taken.catch(ignoreFailure);
   }
 }
 

@@ -1,5 +1,13 @@
 import type { TimeSlices } from '../../async/index.js';
-import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import {
+  type Counter,
+  counter,
+  FlotillaError,
+  ignoreFailure,
+  LIMITS,
+  type LogIndex,
+  logIndex,
+} from '../../base/index.js';
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
 import { type LocatedEvent, lostEventError, retryIfOvertaken, type Stream, UNSLICED } from '../../stream/index.js';
 
@@ -52,7 +60,7 @@ export async function untilCommitted(stream: Stream, sought: number, signal: Abo
     for (let index = group.commitIndex; (await lastCounterAt(stream, index)) < sought; index = group.commitIndex) {
       // Under load, the next append from the leader carries the commit index. If none arrives soon, asking for it is
       // faster than waiting for the leader's commit notice.
-      timer ??= setTimeout(() => group.confirmReadIndex().catch(() => undefined), LIMITS.commitRequestMs);
+      timer ??= setTimeout(() => group.confirmReadIndex().catch(ignoreFailure), LIMITS.commitRequestMs);
       await stream.commitWaiters.reached(logIndex(index + 1), signal);
     }
   } finally {

@@ -1,4 +1,4 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
@@ -146,7 +146,7 @@ export class ReadSession {
     return reader.confirm(confirming, () => {
       this.early = new ShortLoad(stream, this.wholeRange(commitIndex));
       // A failure matters only if the rows are used.
-      this.early.rows.catch(() => undefined);
+      this.early.rows.catch(ignoreFailure);
     });
   }
 
@@ -168,7 +168,7 @@ export class ReadSession {
     if (loaded.count === 0) return undefined;
     // If the sink is blocked, the rows would wait in memory that no budget accounts for.
     const open = sink.whenOpen?.();
-    open?.catch(() => undefined);
+    open?.catch(ignoreFailure);
     if (open !== undefined) return this.sendSteps(range);
     reader.requireConnected();
     const rows = firstRows(loaded, plan.limit);

@@ -1,5 +1,5 @@
 import { runSliced } from '../../async/index.js';
-import { advanced, FlotillaError, finish, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, FlotillaError, finish, ignoreFailure, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
@@ -247,7 +247,7 @@ export class StepwiseRead {
     const next = logIndex(last + 1);
     if (batches.length === 0) return next;
     const open = this.sink.whenOpen?.();
-    open?.catch(() => undefined);
+    open?.catch(ignoreFailure);
     if (open !== undefined) return undefined;
     return chunks.sendBatches(batches)?.then(() => next) ?? next;
   }

@@ -1,4 +1,11 @@
-import { type Caller, type ErrorRecord, errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
+import {
+  type Caller,
+  type ErrorRecord,
+  errorFromRecord,
+  errorToRecord,
+  FlotillaError,
+  ignoreFailure,
+} from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from '../produce/append-admission.js';
@@ -57,7 +64,7 @@ export class RelayedProducer {
     const sent = relay.send(message, relayedBatch.content.packed.body.byteLength);
     this.open.push(requestId);
     // Ignore send failures, because the receive loop reports a broken relay.
-    return sent?.catch(() => undefined);
+    return sent?.catch(ignoreFailure);
   }
 
   /** Forwards responses until the relay ends, then fails any pending batches and resolves with the reason. */

@@ -5,6 +5,7 @@ import {
   type ActorId,
   assert,
   FlotillaError,
+  ignoreFailure,
   type Member,
   messageOf,
   present,
@@ -89,7 +90,7 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
     throw wrongActorError(dataDir, actor, others);
   const restoring = restoringPathOf(dataDir, actor);
   // An inaccessible data directory is reported below.
-  if ((await exists(restoring).catch(() => false)) && !(await exists(identityPath(path))))
+  if ((await exists(restoring).catch(ignoreFailure)) && !(await exists(identityPath(path))))
     throw new FlotillaError(
       'INVALID_ARGUMENT',
       `the restore of actor ${actor} has not finished: wait, run it again, or delete ${restoring} to start empty`,

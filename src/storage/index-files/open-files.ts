@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { Semaphore } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
+import { ignoreFailure, LIMITS } from '../../base/index.js';
 import type { Disk, DiskFile } from '../disk/index.js';
 
 /**
@@ -108,5 +108,5 @@ export class OpenFiles {
 
 function closeIfUnused({ isEvicted, readers, file }: OpenFile): void {
   // The file was only read, so a failure to close it loses nothing.
-  if (isEvicted && readers === 0) file?.close().catch(() => undefined);
+  if (isEvicted && readers === 0) file?.close().catch(ignoreFailure);
 }

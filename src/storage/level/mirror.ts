@@ -1,6 +1,6 @@
 import { copyFile, mkdir, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { FlotillaError, messageOf } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.js';
 import { linkOrCopy, removePath } from '../../platform/index.js';
 import {
   EnvironmentFailure,
@@ -34,7 +34,7 @@ export async function withMirror<Result>(
       throw withOriginalPath(error, view, path);
     });
   } finally {
-    await removePath(view).catch(() => undefined);
+    await removePath(view).catch(ignoreFailure);
   }
 }
 

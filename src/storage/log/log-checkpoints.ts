@@ -2,6 +2,7 @@ import { runSliced, SerialQueue, TimeSlicer } from '../../async/index.js';
 import {
   type CounterSet,
   FlotillaError,
+  ignoreFailure,
   LIMITS,
   type LogIndex,
   logIndex,
@@ -134,7 +135,7 @@ export class LogCheckpoints {
     const { index } = oldest.before;
     if (settings.disk.checkDatabase === undefined || index === 0 || this.first?.index === index) return;
     // The scrub reports a checkpoint that cannot be read.
-    const state = await this.files.read(oldest).catch(() => undefined);
+    const state = await this.files.read(oldest).catch(ignoreFailure);
     this.first = state && { index, state };
   }
 

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { runSliced } from '../../async/index.js';
-import { counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { counter, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { BlankAudit, PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import { bytesToOpen, type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
@@ -79,7 +79,7 @@ export class LogPurge implements StoredPurge {
     purge.witnesses = witnesses;
     // The free space is not known yet. If the write fails, the old file stays valid, and the next start tries again.
     if (witnesses.some((each, at) => each !== retained[at]))
-      await purge.store({ ...stored, witnesses }).catch(() => undefined);
+      await purge.store({ ...stored, witnesses }).catch(ignoreFailure);
     return purge;
   }
 
@@ -97,7 +97,7 @@ export class LogPurge implements StoredPurge {
   private async fingerprintOf({ isSealed, database }: Segment): Promise<string | undefined> {
     if (!isSealed) return undefined;
     // Without a fingerprint, a start reads the record, which reports any fault.
-    return await this.log.parts.settings.disk.fingerprintDatabase?.(database.path).catch(() => undefined);
+    return await this.log.parts.settings.disk.fingerprintDatabase?.(database.path).catch(ignoreFailure);
   }
 
   private store(content: PurgedFile): Promise<void> {
@@ -204,7 +204,7 @@ export class LogPurge implements StoredPurge {
     if (!starts.some(({ index }) => index > Math.max(1, this.through))) return false;
     if (!segment.isSealed) return true;
     // If the files are unreadable, the rewrite reports or repairs that.
-    const writes = await settings.disk.countDatabaseWrites?.(segment.database.path).catch(() => undefined);
+    const writes = await settings.disk.countDatabaseWrites?.(segment.database.path).catch(ignoreFailure);
     return writes !== segment.tail.index - segment.before.index;
   }
 

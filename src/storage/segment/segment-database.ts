@@ -1,4 +1,4 @@
-import { FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, type GroupId, ignoreFailure, LIMITS, messageOf } from '../../base/index.js';
 import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.js';
 import {
   bytesToOpen,
@@ -192,7 +192,7 @@ export class SegmentDatabase implements Buffering {
     const { reader } = this;
     tableReaders.used(this.cachedReader);
     // Opening the database will hit the same failure and report it properly.
-    const peeking = reader.then((opened) => opened?.read?.(from, to, maxBytes)).catch(() => undefined);
+    const peeking = reader.then((opened) => opened?.read?.(from, to, maxBytes)).catch(ignoreFailure);
     this.peeks.add(peeking);
     const values = await peeking;
     this.peeks.delete(peeking);

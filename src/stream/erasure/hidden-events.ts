@@ -1,5 +1,5 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
-import { CounterSet, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import { type Erased, recurringRecordsOf } from '../../machine/stream/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
@@ -54,7 +54,7 @@ export class HiddenEvents {
       this.loading = this.load().finally(() => {
         this.loading = undefined;
       });
-      this.loading.catch(() => undefined);
+      this.loading.catch(ignoreFailure);
     }
     return this.loading;
   }

@@ -1,3 +1,4 @@
+import { ignoreFailure } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
 import type { IndexTree } from './index-tree.js';
 import { keyRangesOf } from './keys.js';
@@ -18,7 +19,7 @@ export function isAbsent(tree: IndexTree, namespaces: NamespaceFilter): boolean 
       const key = cursor.seek(from);
       if (key instanceof Promise) {
         // The caller falls back to a query, which handles any fault in this block.
-        key.catch(() => undefined);
+        key.catch(ignoreFailure);
         return false;
       }
       if (key !== undefined && key < end) return false;

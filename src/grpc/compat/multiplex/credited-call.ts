@@ -1,4 +1,4 @@
-import { FlotillaError } from '../../../base/index.js';
+import { FlotillaError, ignoreFailure } from '../../../base/index.js';
 import type { ResponseStream } from '../../../rpc/index.js';
 import { encodeMessage, proto } from '../../../wire/index.js';
 import type { ResponseQueue } from './response-queue.js';
@@ -44,7 +44,7 @@ export class CreditedCall implements ResponseStream<proto.ReadResponse> {
     if (this.cancellation !== undefined) return;
     const error = new FlotillaError('CANCELLED', 'the client cancelled the call');
     this.cancellation = Promise.reject(error);
-    this.cancellation.catch(() => undefined);
+    this.cancellation.catch(ignoreFailure);
     this.controller.abort(error);
     this.addCredit(Number.POSITIVE_INFINITY);
   }

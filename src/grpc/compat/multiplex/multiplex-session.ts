@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SerialQueue } from '../../../async/index.js';
-import { type Caller, FlotillaError, LIMITS } from '../../../base/index.js';
+import { type Caller, FlotillaError, ignoreFailure, LIMITS } from '../../../base/index.js';
 import type { Handlers, NestedCalls } from '../../../rpc/index.js';
 import { encodeMessage, failureToProto, proto } from '../../../wire/index.js';
 import type { ProduceHandler, ReadContext, ReadHandlers } from '../../event-handlers.js';
@@ -156,7 +156,7 @@ class MultiplexSession {
     const response = await this.handlers.get(request, context);
     const isLarge = (response.event?.data.byteLength ?? 0) > LIMITS.sessionQueuedEventBytes;
     const open = isLarge ? this.responseQueue.whenOpen() : undefined;
-    open?.catch(() => undefined);
+    open?.catch(ignoreFailure);
     if (open === undefined) this.finish(call, encodeMessage(proto.GetResponse, response));
     return open === undefined;
   }
