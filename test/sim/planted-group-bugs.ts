@@ -115,7 +115,8 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       concernsClients: true,
       started({ consumers, group }) {
         const append = consumers['append'];
-        consumers['reasonToEnd'] = () => undefined;
+        const localOf = consumers['localOf'].bind(consumers);
+        consumers['localOf'] = (state) => Object.assign(localOf(state), { reasonToEnd: () => undefined });
         Reflect.set(consumers, 'append', (...[progress, batch]: Parameters<typeof append>) =>
           append({ ...progress, term: group.term }, batch),
         );
@@ -130,9 +131,9 @@ function inRunners(plant: (runner: Runner) => void): PlantedBug {
     started({ consumers }) {
       const startRunner = consumers['startRunner'].bind(consumers);
       consumers['startRunner'] = (state) => {
-        const running = startRunner(state);
-        plant(running.runner);
-        return running;
+        const runner = startRunner(state);
+        plant(runner);
+        return runner;
       };
     },
   };

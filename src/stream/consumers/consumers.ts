@@ -1,5 +1,5 @@
 import { SerialQueue } from '../../async/index.js';
-import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../base/index.js';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -12,7 +12,6 @@ import {
   isLedgerFull,
   type KnownDefinitions,
   type LedgerChange,
-  lagOf,
   missedSpansOf,
   type StoredFilter,
   type Unparking,
@@ -21,38 +20,19 @@ import {
 import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
 import type { EventIndex } from '../event-index/index.js';
-import { firstOf, type StreamOptions } from '../stream-group.js';
-import { Backlog, type CountedStats } from './backlog.js';
+import type { StreamOptions } from '../stream-group.js';
+import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
-import { GroupShare } from './group-memory.js';
 import type { Job } from './jobs.js';
+import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './local-group.js';
 import { type NewKinds, PassedEvents } from './passed-events.js';
 import type { AppendProgress } from './progress-committer.js';
-import { PullConsumer, type PullLimits } from './pull-consumer.js';
-import { RateWindow } from './rate-window.js';
-import { changedGroup, Runner, type RunnerStats } from './runner.js';
-import { SkipCount } from './skip-count.js';
+import type { PullConsumer, PullLimits } from './pull-consumer.js';
+import type { Runner, RunnerStats } from './runner.js';
 import type { CountedLog } from './tally.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
-
-interface Running {
-  /** The consumer group's state when its `Runner` started. */
-  readonly group: ConsumerGroup;
-  readonly term: Term;
-  readonly runner: Runner;
-  /** The latest settings known to have the same filter and order as the runner. */
-  settings: GroupSettings;
-}
-
-/** This leader's counts for one generation of a consumer group. */
-interface Counts {
-  readonly generation: number;
-  readonly term: Term;
-  backlog?: Backlog | undefined;
-  readonly skips: SkipCount;
-}
 
 export type ConsumerGroupStats = RunnerStats & CountedStats;
 
@@ -79,20 +59,12 @@ export class Consumers {
     readonly deferred: DeferredProgress;
   };
   private readonly append: AppendProgress;
-  private readonly running = new Map<string, Running>();
-  private readonly pulling = new Map<string, PullConsumer>();
-  /** The progress entries that are proposed but not yet applied, per consumer group. */
-  private readonly writing = new Map<string, Set<Promise<unknown>>>();
-  private readonly counts = new Map<string, Counts>();
-  private readonly rateWindows = new Map<string, RateWindow>();
+  private readonly groups = new Map<string, LocalGroup>();
+  /** The consumer groups that have a runner, so that idle ones add no work to each turn. */
+  private readonly running = new Set<LocalGroup>();
+  private wasLeader = false;
   private runs = 0;
   private readonly unparks = new SerialQueue();
-  /**
-   * The value of `invalidations` when each runner stopped. A stopped runner is not notified of later erasures and
-   * rewinds.
-   */
-  private readonly stoppedAfter = new WeakMap<Runner, number>();
-  private invalidations = 0;
   private readonly updates = new SerialQueue();
   /** The consumer group whose filter or order is being changed. No runner may start for it meanwhile. */
   private regrouping: { readonly name: string; readonly ended: Promise<unknown> } | undefined;
@@ -104,26 +76,27 @@ export class Consumers {
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
   get hasDeliveries(): boolean {
-    return [...this.running.values()].some(({ runner }) => runner.hasDeliveries);
+    return [...this.running].some(({ runner }) => runner?.hasDeliveries);
   }
 
   /** @internal Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
   catchUp(name: string): Promise<unknown> | undefined {
     const stored = this.options.group.state.machine.groups.get(name)?.name ?? name;
-    const runner = this.running.get(stored)?.runner;
-    if (runner?.hasDeferred !== true) return undefined;
-    return runner.hurry().then(() => Promise.allSettled(this.writing.get(stored) ?? []));
+    const local = this.groups.get(stored);
+    return local?.runner?.hasDeferred === true ? local.runner.hurry().then(() => local.flushed()) : undefined;
   }
 
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
   statsOf(state: ConsumerGroup): ConsumerGroupStats {
-    return { ...this.runnerStats(state), ...this.backlogOf(state).known(state) };
+    const local = this.localOf(state);
+    return { ...local.runnerStats(state), ...local.backlogOf(state).known(state) };
   }
 
   /** Like {@link statsOf}, but waits up to `waitMs` for the backlog to be counted. */
   async count(state: ConsumerGroup, waitMs: number): Promise<ConsumerGroupStats> {
-    const stats = { ...this.runnerStats(state), ...(await this.backlogOf(state).count(state, waitMs)) };
-    if (this.running.has(state.name)) return stats;
+    const local = this.localOf(state);
+    const stats = { ...local.runnerStats(state), ...(await local.backlogOf(state).count(state, waitMs)) };
+    if (local.runner !== undefined) return stats;
     // Without a runner the keys are unknown, but a held key normally has one parked event.
     const heldKeys = state.settings.holdOnPark ? stats.parked : 0;
     const nowMs = this.options.clock.utcMs();
@@ -138,27 +111,29 @@ export class Consumers {
     const lagging = (): ConsumerGroup[] =>
       group.state.machine.groups.all().filter(({ position, deferred }) => position < firstKept - 1 || deferred);
     for (const state of lagging())
-      await this.countsOf(state).skips.prepare(state, firstKept, () => clock.nowMs() < untilMs);
+      await this.localOf(state)
+        .skipsOf(state)
+        .prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await remove();
     // Start a runner to commit the count of skipped events. If the stream has `maxBytes`, that write could make
     // retention remove more events, so wait until a consumer joins instead.
     const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
-    for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
-      this.countsOf(state).skips.whileIdle();
-      if (mayWrite && !this.writing.has(state.name) && this.regrouping?.name !== state.name) this.startRunner(state);
+    for (const state of lagging()) {
+      const local = this.localOf(state);
+      if (local.runner !== undefined) continue;
+      local.skipsOf(state).whileIdle();
+      if (mayWrite && !local.isWriting && this.regrouping?.name !== state.name) this.startRunner(state);
     }
   }
 
   /** Removes erased events from the consumer groups' memory and counts. */
   erase(counters: CounterSet): void {
-    this.invalidations++;
-    for (const counts of this.counts.values()) counts.backlog = counts.backlog?.without(counters);
-    for (const { runner } of this.running.values()) runner.erase(counters);
+    for (const local of this.groups.values()) local.erase(counters);
   }
 
   /** Resolves when the progress entries and parked copies that are in flight have been applied or have failed. */
   async flushed(): Promise<void> {
-    await Promise.allSettled([...this.writing.values()].flatMap((entries) => [...entries]));
+    await Promise.all(Array.from(this.groups.values(), (local) => local.flushed()));
   }
 
   private get log(): CountedLog {
@@ -166,27 +141,19 @@ export class Consumers {
     return { group, index, slices: budget.slices, countingReads: budget.countingReads };
   }
 
-  private runnerStats(state: ConsumerGroup): RunnerStats {
-    const running = this.running.get(state.name);
-    if (running !== undefined) return running.runner.stats;
-    const skipped = state.skipped + this.countsOf(state).skips.whileIdle();
-    return { inFlight: 0, members: [], declined: 0, skipped };
-  }
-
-  private countsOf({ name, generation }: ConsumerGroup): Counts {
-    const { term } = this.options.group;
-    const known = this.counts.get(name);
-    if (known?.generation === generation && known.term === term) return known;
-    const counts = { generation, term, skips: new SkipCount(this.log, name) };
-    this.counts.set(name, counts);
-    return counts;
-  }
-
-  private backlogOf(state: ConsumerGroup): Backlog {
-    const counts = this.countsOf(state);
-    if (counts.backlog?.filter !== state.settings.filter || counts.backlog.ledger !== state.ledger)
-      counts.backlog = new Backlog(this.log, this.options.clock, state);
-    return counts.backlog;
+  private localOf({ name }: Pick<ConsumerGroup, 'name'>): LocalGroup {
+    const known = this.groups.get(name);
+    if (known !== undefined) return known;
+    // Another leader may have deleted consumer groups.
+    this.prune();
+    const local: LocalGroup = new LocalGroup(name, {
+      ...this.options,
+      log: this.log,
+      append: (...entry) => this.append(...entry),
+      onStopped: () => this.running.delete(local),
+    });
+    this.groups.set(name, local);
+    return local;
   }
 
   /** Must be called on the leader. Resolves when the change has been applied locally. */
@@ -195,21 +162,11 @@ export class Consumers {
     // A reset or deletion would fail the acknowledgements of jobs that have finished before it.
     if (change.action === 'reset' || change.action === 'delete') await this.catchUp(change.name);
     await group.execute(groupCommand(group.self, change));
-    if (change.action === 'delete') this.forgetDeleted();
+    if (change.action === 'delete') this.prune();
   }
 
-  private forgetDeleted(): void {
-    const { groups } = this.options.group.state.machine;
-    for (const byName of [this.counts, this.rateWindows])
-      for (const name of byName.keys()) if (groups.get(name) === undefined) byName.delete(name);
-  }
-
-  private rateWindowOf(name: string): RateWindow {
-    // Another leader may have deleted consumer groups.
-    this.forgetDeleted();
-    const window = this.rateWindows.get(name) ?? new RateWindow();
-    this.rateWindows.set(name, window);
-    return window;
+  private prune(): void {
+    for (const [name, local] of this.groups) if (local.prune()) this.groups.delete(name);
   }
 
   /**
@@ -244,7 +201,7 @@ export class Consumers {
       authorize();
       const before = this.stateOf(name);
       if (missedSpansOf(before.ledger).length === 0) return 0;
-      const { missed = 0 } = await this.backlogOf(before).count(before, LIMITS.missedSearchMs);
+      const { missed = 0 } = await this.localOf(before).backlogOf(before).count(before, LIMITS.missedSearchMs);
       const { generation } = before;
       const plan = async (state: ConsumerGroup): Promise<LedgerChange | undefined> =>
         missedSpansOf(state.ledger).length === 0 ? undefined : this.passed.planReplay(state);
@@ -279,48 +236,19 @@ export class Consumers {
   }
 
   private async regroup(before: ConsumerGroup, change: SetChange, plan: PlanLedger): Promise<void> {
-    const ended = this.whileSuspended(before, async (runner) => {
+    const local = this.localOf(before);
+    const store = async (): Promise<void> => {
       const state = this.stateOf(before.name);
       const ledger = await plan(state);
       if (ledger === undefined) return await this.change(change);
-      runner?.detach();
-      this.invalidations++;
-      await this.written(before.name);
+      await local.detach();
       await this.change({ ledger: { generation: state.generation, ...ledger }, ...change });
-    }).finally(() => {
+    };
+    const ended = local.whileSuspended(before, store).finally(() => {
       this.regrouping = undefined;
     });
     this.regrouping = { name: before.name, ended: ended.catch(ignoreFailure) };
     await ended;
-  }
-
-  private async whileSuspended(before: ConsumerGroup, store: (runner?: Runner) => Promise<void>): Promise<void> {
-    const { name } = before;
-    // A webhook finishes its requests before it joins again, so its runner can simply stop.
-    if (before.webhook !== undefined) this.running.get(name)?.runner.stop(changedGroup(name));
-    const running = this.running.get(name);
-    try {
-      await running?.runner.suspend();
-      await this.written(name);
-      await this.options.group.confirmReadIndex();
-    } catch (error) {
-      running?.runner.stop(changedGroup(name));
-      throw error;
-    }
-    try {
-      await store(running?.runner);
-    } finally {
-      this.onTurn();
-      const state = this.options.group.state.machine.groups.get(name);
-      if (running !== undefined && state !== undefined) {
-        running.settings = state.settings;
-        running.runner.resume(state, state.settings !== before.settings);
-      }
-    }
-  }
-
-  private async written(name: string): Promise<void> {
-    while (this.writing.has(name)) await Promise.allSettled(this.writing.get(name) ?? []);
   }
 
   /**
@@ -361,7 +289,7 @@ export class Consumers {
       const runner = await this.runnerOf(name);
       await runner.loadFailed();
     }
-    return this.running.get(state.name)?.runner;
+    return this.groups.get(state.name)?.runner;
   }
 
   private stateOf(name: string): ConsumerGroup {
@@ -418,7 +346,7 @@ export class Consumers {
     if (group.role !== 'leader')
       throw new FlotillaError('NOT_LEADER', "consumer groups run on the stream's leader; connect to the leader");
     const state = this.stateOf(name);
-    return (this.running.get(state.name) ?? this.startRunner(state)).runner;
+    return this.localOf(state).runner ?? this.startRunner(state);
   }
 
   /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
@@ -432,135 +360,29 @@ export class Consumers {
   }
 
   private pullConsumer(name: string): PullConsumer {
-    const { clock, group } = this.options;
     const state = this.stateOf(name);
-    const known = this.pulling.get(state.name);
-    if (known !== undefined) return known;
-    const member: PullConsumer = new PullConsumer({
-      clock,
-      firstWaitMs:
-        lagOf(state, group.state.machine.ancestry, [firstOf(group).firstCounter, group.state.machine.lastCounter]) > 0
-          ? LIMITS.firstPullMs
-          : 0,
-      leaseMs: state.settings.ackTimeoutMs,
-      join: (port) => this.join(name, port),
-      onLeft: () => {
-        if (this.pulling.get(state.name) === member) this.pulling.delete(state.name);
-      },
-    });
-    this.pulling.set(state.name, member);
-    return member;
+    return this.localOf(state).pullConsumer(state, (port) => this.join(name, port));
   }
 
-  /**
-   * Stops the runners that are affected by a leadership change or by an incompatible change to their consumer group,
-   * and updates the remaining runners. Called frequently.
-   */
+  /** Lets the runners follow the leadership and the replicated state. Called frequently. */
   onTurn(): void {
-    const { group } = this.options;
-    if (this.counts.size > 0 && group.role !== 'leader') this.counts.clear();
-    if (this.running.size === 0) return;
-    for (const [name, running] of this.running) {
-      const state = group.state.machine.groups.get(name);
-      const reason = this.reasonToEnd(running, state);
-      if (reason !== undefined) running.runner.stop(reason);
-      else if (state !== undefined && !running.runner.isSuspended) {
-        running.settings = state.settings;
-        running.runner.update(state);
-      }
-    }
+    const isLeader = this.options.group.role === 'leader';
+    if (isLeader !== this.wasLeader) this.prune();
+    this.wasLeader = isLeader;
+    if (this.running.size > 0) for (const local of this.running) local.onTurn();
   }
 
   stop(): void {
     const reason = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node');
-    for (const { runner } of this.running.values()) runner.stop(reason);
+    for (const { runner } of this.running) runner?.stop(reason);
   }
 
-  private reasonToEnd(
-    { term, settings, runner, group: { name, generation, webhook } }: Running,
-    state: ConsumerGroup | undefined,
-  ): FlotillaError | undefined {
-    const { group } = this.options;
-    // After a term change, the outcome of in-flight proposals is unknown.
-    if (group.role !== 'leader' || group.term !== term)
-      return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
-    if (state === undefined) return unknownGroup(name);
-    const keepsLeases =
-      state.settings === settings ||
-      runner.isSuspended ||
-      (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
-    if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
-    return changedGroup(name);
+  private startRunner(state: ConsumerGroup): Runner {
+    const local = this.localOf(state);
+    const runner = local.startRunner(state, ++this.runs);
+    this.running.add(local);
+    return runner;
   }
-
-  private startRunner(state: ConsumerGroup): Running {
-    const { group, clock, budget, activeVersion } = this.options;
-    const { name, settings, webhook } = state;
-    // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
-    // redelivered and acknowledged twice.
-    if (this.writing.has(name))
-      throw new FlotillaError(
-        'NOT_READY',
-        `consumer group "${name}" is still writing earlier acknowledgements; join it again`,
-      );
-    const { skips } = this.countsOf(state);
-    const runner: Runner = new Runner({
-      group: state,
-      term: group.term,
-      clock,
-      // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
-      firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (++this.runs % 2 ** 8) * 2 ** 32,
-      log: this.log,
-      activeVersion,
-      skips,
-      deferred: this.options.deferred,
-      append: (...entry) => this.appendFor(runner, ...entry),
-      memory: new GroupShare(webhook === undefined ? budget.groupMemory : budget.webhookMemory),
-      rateWindow: () => this.rateWindowOf(name),
-      onStopped: () => {
-        this.running.delete(name);
-        this.stoppedAfter.set(runner, this.invalidations);
-        skips.restart();
-      },
-    });
-    const running = { group: state, term: group.term, runner, settings };
-    this.running.set(state.name, running);
-    runner.start();
-    return running;
-  }
-
-  /**
-   * Appends a runner's progress. A stopped runner may still write its consumers' settlements until its successor
-   * starts.
-   */
-  private async appendFor(
-    runner: Runner,
-    ...[progress, batch]: Parameters<AppendProgress>
-  ): ReturnType<AppendProgress> {
-    const { group: name } = progress;
-    const isOutdated = (this.stoppedAfter.get(runner) ?? this.invalidations) !== this.invalidations;
-    if (isOutdated || (this.running.get(name)?.runner ?? runner) !== runner)
-      throw new FlotillaError(
-        'DELIVERY_EXPIRED',
-        `consumer group "${name}" was changed; the events will be redelivered`,
-      );
-    const entries = this.writing.get(name) ?? new Set();
-    const appended = this.append(progress, batch);
-    const applied = appended.then(({ index }) => this.options.group.state.reached(index));
-    this.writing.set(name, entries.add(applied));
-    const done = (): void => {
-      entries.delete(applied);
-      if (entries.size === 0) this.writing.delete(name);
-    };
-    applied.then(done, done);
-    return await appended;
-  }
-}
-
-function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
-  if (one.order !== other.order || one.holdOnPark !== other.holdOnPark || !areSameRules(one.orderBy, other.orderBy))
-    return false;
-  return JSON.stringify(one.filter) === JSON.stringify(other.filter);
 }
 
 /**
@@ -578,7 +400,3 @@ function regroupsCursors(
 }
 
 const NO_PROGRESS = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };
-
-export function unknownGroup(name: string): FlotillaError {
-  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found`);
-}

@@ -7,7 +7,7 @@ import { randomDeliveries } from './random-deliveries.js';
 import type { TestGroup } from './test-group.js';
 
 function checkHolders({ stream }: TestGroup): void {
-  const runner = stream.consumers['running'].get('a')?.runner;
+  const runner = stream.consumers['groups'].get('a')?.runner;
   if (runner === undefined) return;
   const { lanes, limiter } = runner['dispatcher'];
   const seen = new Set<OpenEvent>();

@@ -102,7 +102,7 @@ for (const cause of ['at the limit of waiting jobs', 'before cluster version 7']
     else Object.assign(consumers['options'], { activeVersion: new ActiveVersion(6) });
     const member = await group.join();
     let notices = 0;
-    for (const { port } of present(consumers['running'].get('a'), 'it runs').runner['dispatcher'].members)
+    for (const { port } of present(consumers['groups'].get('a'), 'it runs').runner['dispatcher'].members)
       port.full = () => void notices++;
     const findings = async () => JSON.stringify(await group.finish(checkConsumers('default', group.stream, 1e9, true)));
     assert.deepEqual(await group.work(member, isStuck), []);

@@ -1,0 +1,246 @@
+import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
+import { areSameRules } from '../../event/index.js';
+import { type ConsumerGroup, type GroupSettings, lagOf } from '../../machine/stream/index.js';
+import type { DeferredProgress } from '../deferred-progress.js';
+import { firstOf, type StreamOptions } from '../stream-group.js';
+import { Backlog } from './backlog.js';
+import { GroupShare } from './group-memory.js';
+import type { AppendProgress } from './progress-committer.js';
+import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
+import { RateWindow } from './rate-window.js';
+import { changedGroup, Runner, type RunnerStats } from './runner.js';
+import { SkipCount } from './skip-count.js';
+import type { CountedLog } from './tally.js';
+
+export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> {
+  readonly deferred: DeferredProgress;
+  readonly log: CountedLog;
+  readonly append: AppendProgress;
+  readonly onStopped: () => void;
+}
+
+interface Running {
+  /** The consumer group's state when its `Runner` started. */
+  readonly group: ConsumerGroup;
+  readonly term: Term;
+  readonly runner: Runner;
+  /** The latest settings known to have the same filter and order as the runner. */
+  settings: GroupSettings;
+}
+
+/** This leader's counts for one generation of a consumer group. */
+interface Counts {
+  readonly generation: number;
+  readonly term: Term;
+  backlog?: Backlog | undefined;
+  readonly skips: SkipCount;
+}
+
+/** Everything that this node keeps in memory for one consumer group. It outlives the consumer group's runners. */
+export class LocalGroup {
+  private readonly name: string;
+  private readonly options: LocalGroupOptions;
+  private running: Running | undefined;
+  private pulling: PullConsumer | undefined;
+  /** The progress entries that are proposed but not yet applied. */
+  private readonly writing = new Set<Promise<unknown>>();
+  private counts: Counts | undefined;
+  private rateWindow: RateWindow | undefined;
+  /** The runners that stopped after the last erasure or rewind, of which a stopped runner is not notified. */
+  private stoppedWriters = new WeakSet<Runner>();
+
+  constructor(name: string, options: LocalGroupOptions) {
+    this.name = name;
+    this.options = options;
+  }
+
+  get runner(): Runner | undefined {
+    return this.running?.runner;
+  }
+
+  get isWriting(): boolean {
+    return this.writing.size > 0;
+  }
+
+  private get state(): ConsumerGroup | undefined {
+    return this.options.group.state.machine.groups.get(this.name);
+  }
+
+  /** Resolves when the progress entries that are in flight now have been applied or have failed. */
+  flushed(): Promise<unknown> {
+    return Promise.allSettled(this.writing);
+  }
+
+  runnerStats(state: ConsumerGroup): RunnerStats {
+    if (this.runner !== undefined) return this.runner.stats;
+    return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + this.skipsOf(state).whileIdle() };
+  }
+
+  skipsOf(state: ConsumerGroup): SkipCount {
+    return this.countsOf(state).skips;
+  }
+
+  backlogOf(state: ConsumerGroup): Backlog {
+    const counts = this.countsOf(state);
+    if (counts.backlog?.filter !== state.settings.filter || counts.backlog.ledger !== state.ledger)
+      counts.backlog = new Backlog(this.options.log, this.options.clock, state);
+    return counts.backlog;
+  }
+
+  erase(counters: CounterSet): void {
+    this.stoppedWriters = new WeakSet();
+    if (this.counts !== undefined) this.counts.backlog = this.counts.backlog?.without(counters);
+    this.runner?.erase(counters);
+  }
+
+  /** Drops what a follower or a deleted consumer group does not need. Returns whether this object can be dropped too. */
+  prune(): boolean {
+    const isDeleted = this.state === undefined;
+    if (isDeleted || this.options.group.role !== 'leader') this.counts = undefined;
+    if (isDeleted) this.rateWindow = undefined;
+    return isDeleted && this.running === undefined && !this.isWriting;
+  }
+
+  /** Runs `store`, which changes the filter or the order, when all earlier progress has been applied. */
+  async whileSuspended(before: ConsumerGroup, store: () => Promise<void>): Promise<void> {
+    // A webhook finishes its requests before it joins again, so its runner can simply stop.
+    if (before.webhook !== undefined) this.runner?.stop(changedGroup(this.name));
+    const { running } = this;
+    try {
+      await running?.runner.suspend();
+      while (this.isWriting) await this.flushed();
+      await this.options.group.confirmReadIndex();
+    } catch (error) {
+      running?.runner.stop(changedGroup(this.name));
+      throw error;
+    }
+    try {
+      await store();
+    } finally {
+      this.onTurn();
+      const { state } = this;
+      if (running !== undefined && state !== undefined) {
+        running.settings = state.settings;
+        running.runner.resume(state, state.settings !== before.settings);
+      }
+    }
+  }
+
+  /** Call while suspended, before the ledger changes. Resolves when no progress can undo a rewind. */
+  async detach(): Promise<void> {
+    this.runner?.detach();
+    this.stoppedWriters = new WeakSet();
+    while (this.isWriting) await this.flushed();
+  }
+
+  pullConsumer(state: ConsumerGroup, join: PullConsumerOptions['join']): PullConsumer {
+    if (this.pulling !== undefined) return this.pulling;
+    const { clock, group } = this.options;
+    const { ancestry, lastCounter } = group.state.machine;
+    const consumer: PullConsumer = new PullConsumer({
+      clock,
+      firstWaitMs: lagOf(state, ancestry, [firstOf(group).firstCounter, lastCounter]) > 0 ? LIMITS.firstPullMs : 0,
+      leaseMs: state.settings.ackTimeoutMs,
+      join,
+      onLeft: () => {
+        if (this.pulling === consumer) this.pulling = undefined;
+      },
+    });
+    this.pulling = consumer;
+    return consumer;
+  }
+
+  /** Stops the runner after a leadership change or an incompatible change of the consumer group, or else updates it. */
+  onTurn(): void {
+    const { running, state } = this;
+    if (running === undefined) return;
+    const reason = this.reasonToEnd(running, state);
+    if (reason !== undefined) running.runner.stop(reason);
+    else if (state !== undefined && !running.runner.isSuspended) {
+      running.settings = state.settings;
+      running.runner.update(state);
+    }
+  }
+
+  /** `run` numbers the runners of the stream. */
+  startRunner(state: ConsumerGroup, run: number): Runner {
+    const { group, clock, budget, activeVersion, log, deferred } = this.options;
+    // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
+    // redelivered and acknowledged twice.
+    if (this.isWriting)
+      throw new FlotillaError(
+        'NOT_READY',
+        `consumer group "${this.name}" is still writing earlier acknowledgements; join it again`,
+      );
+    const skips = this.skipsOf(state);
+    const runner: Runner = new Runner({
+      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred },
+      // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
+      firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
+      append: (...entry) => this.appendFor(runner, ...entry),
+      memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
+      rateWindow: () => (this.rateWindow ??= new RateWindow()),
+      onStopped: () => {
+        this.running = undefined;
+        this.stoppedWriters.add(runner);
+        skips.restart();
+        this.options.onStopped();
+      },
+    });
+    this.running = { group: state, term: group.term, runner, settings: state.settings };
+    runner.start();
+    return runner;
+  }
+
+  private countsOf({ generation }: ConsumerGroup): Counts {
+    const { group, log } = this.options;
+    if (this.counts?.generation !== generation || this.counts.term !== group.term)
+      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name) };
+    return this.counts;
+  }
+
+  private reasonToEnd(
+    { term, settings, runner, group: { name, generation, webhook } }: Running,
+    state: ConsumerGroup | undefined,
+  ): FlotillaError | undefined {
+    const { group } = this.options;
+    // After a term change, the outcome of in-flight proposals is unknown.
+    if (group.role !== 'leader' || group.term !== term)
+      return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
+    if (state === undefined) return unknownGroup(name);
+    const keepsLeases =
+      state.settings === settings ||
+      runner.isSuspended ||
+      (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
+    if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
+    return changedGroup(name);
+  }
+
+  /**
+   * Appends a runner's progress. A stopped runner may still write its consumers' settlements until its successor
+   * starts.
+   */
+  private async appendFor(runner: Runner, ...entry: Parameters<AppendProgress>): ReturnType<AppendProgress> {
+    if (this.runner === undefined ? !this.stoppedWriters.has(runner) : this.runner !== runner)
+      throw new FlotillaError(
+        'DELIVERY_EXPIRED',
+        `consumer group "${this.name}" was changed; the events will be redelivered`,
+      );
+    const appended = this.options.append(...entry);
+    const applied = appended.then(({ index }) => this.options.group.state.reached(index));
+    this.writing.add(applied);
+    const done = (): void => void this.writing.delete(applied);
+    applied.then(done, done);
+    return await appended;
+  }
+}
+
+export function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
+  if (one.order !== other.order || one.holdOnPark !== other.holdOnPark || !areSameRules(one.orderBy, other.orderBy))
+    return false;
+  return JSON.stringify(one.filter) === JSON.stringify(other.filter);
+}
+
+export function unknownGroup(name: string): FlotillaError {
+  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found`);
+}
