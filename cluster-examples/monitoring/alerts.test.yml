@@ -239,6 +239,12 @@ tests:
     input_series:
       - series: flotilla_consumer_group_backlog_age_seconds{job="flotilla",instance="a",stream="orders",group="mail"}
         values: 5x40 1000+60x40
+      - series: flotilla_consumer_group_stalled_seconds{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 0x40 970+60x40
+      - series: flotilla_consumer_group_backlog_age_seconds{job="flotilla",instance="a",stream="orders",group="throttled"}
+        values: 1000+60x80
+      - series: flotilla_consumer_group_stalled_seconds{job="flotilla",instance="a",stream="orders",group="throttled"}
+        values: 0x80
     alert_rule_test:
       - { alertname: FlotillaConsumerGroupStalled, eval_time: 40m, exp_alerts: [] }
       - alertname: FlotillaConsumerGroupStalled

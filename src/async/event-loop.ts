@@ -13,8 +13,16 @@ const LONGEST_DELAY_MS = 2 ** 31 - 1;
 export const systemLoop: EventLoop = {
   nowMs: () => performance.now(),
   after(delayMs, run) {
-    const timeout = setTimeout(run, Math.min(delayMs, LONGEST_DELAY_MS));
+    if (delayMs > LONGEST_DELAY_MS) return afterLongDelay(delayMs, run);
+    const timeout = setTimeout(run, delayMs);
     return { cancel: () => clearTimeout(timeout) };
   },
   soon: (run) => setImmediate(run),
 };
+
+function afterLongDelay(delayMs: number, run: () => void): ReturnType<EventLoop['after']> {
+  let timer = systemLoop.after(LONGEST_DELAY_MS, () => {
+    timer = systemLoop.after(delayMs - LONGEST_DELAY_MS, run);
+  });
+  return { cancel: () => timer.cancel() };
+}

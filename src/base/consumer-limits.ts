@@ -14,6 +14,14 @@ export const CONSUMER_LIMITS = {
   groupFullMs: 5000,
   /** The largest `rateLimit.max`. */
   groupRateMax: 1_000_000,
+  /** A rate limit with a period up to this length is not replicated. A new leader waits for one period instead. */
+  shortRatePeriodMs: 1000,
+  /** How long the reserved slots of a rate limit can be used. */
+  rateReservationMs: 1000,
+  /** How long an event may wait for a pause or behind a postponed job before its consumer group counts as stalled. */
+  intendedWaitMs: 24 * 60 * 60 * 1000,
+  /** How long `doctor` and new workers report that retention has deleted unsettled events. */
+  recentLossMs: 7 * 24 * 60 * 60 * 1000,
   /** With `holdOnPark`, a consumer group that has this many parked events holds all its keys. */
   parkedHolds: 65_536,
   /** The rules in a consumer group's `orderBy`, and their total size. */

@@ -113,6 +113,10 @@ export const WARNINGS = {
     cause: 'A wildcard or a `{parameter}` is in a place where it matches only itself.',
     remedy: 'Use the form that the message names.',
   },
+  FLOTILLA_LONG_DELAY: {
+    cause: "A job was postponed or will be retried at a time after the stream's max-age deletes its event.",
+    remedy: 'Use a shorter delay and call `retryNow()`, or raise max-age.',
+  },
   FLOTILLA_MISSED_EVENTS: {
     cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
     remedy: 'Call `replayMissed()` to handle them, or `dropMissed()` to skip them.',
@@ -210,6 +214,10 @@ export const WARNINGS = {
   FLOTILLA_SHARED_STATE: {
     cause: 'The initial state of an aggregate contains a class instance, which all loads share.',
     remedy: 'Pass `clone`. If the state is immutable, pass `clone: (state) => state`.',
+  },
+  FLOTILLA_SKIPPED_EVENTS: {
+    cause: "Within the last seven days, retention deleted events that the worker's consumer group had not handled.",
+    remedy: 'Raise the limits of the stream, and see [Events skipped](../operations/runbook.md#events-skipped).',
   },
   FLOTILLA_SLOW_BATCH: {
     cause: 'A batch of a projection has been running for a long time, and later events wait for it.',

@@ -70,9 +70,10 @@ function isPackable({ attempt, event }: Delivery): boolean {
 export function settledToProto({
   requestId,
   outcome,
+  hasLongDelay,
 }: Extract<MemberAnswer, { kind: 'settled' }>): proto.ConsumeResponse {
   const expiredIds = outcome instanceof ExpiredDeliveries ? [...outcome.ids] : [];
-  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds };
+  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds, longDelay: hasLongDelay === true };
   return responseOf({ $case: 'settled', value });
 }
 

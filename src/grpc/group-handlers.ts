@@ -216,9 +216,13 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
       value: { deliveryIds: [...answer.ids], erasedIds: [...(answer.erasedIds ?? [])] },
     });
   if (answer.kind === 'changed')
-    return { ...responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs }), full: answer.isFull === true };
+    return {
+      ...responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs }),
+      full: answer.isFull === true,
+      skipped: answer.skipped,
+    };
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
   const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;
   const response = { $case: 'joined', value: groupToProto(group) } as const;
-  return { response, incarnation, tracksLeases, followsChanges, defersCommits, full: false };
+  return { ...responseOf(response), incarnation, tracksLeases, followsChanges, defersCommits };
 }

@@ -351,8 +351,8 @@ async function mirrorConsumerGroups(
   const counting = led.flatMap(([stream, { state, consumers }]) =>
     state.groups.all().map(async (group) => ({
       labels: { stream, group: group.name },
-      redelivered: group.redelivered,
-      failing: failingCountOf(group),
+      group,
+      consumers,
       end: state.lastCounter,
       ancestry: state.ancestry,
       stats: await consumers.count(group, LIMITS.backlogScrapeMs),
@@ -361,20 +361,21 @@ async function mirrorConsumerGroups(
   const groups = await Promise.all(counting);
   // Resetting after the wait keeps concurrent scrapes from adding to the same counters.
   for (const metric of Object.values(metrics)) metric.reset();
-  for (const { labels, redelivered, failing, end, ancestry, stats } of groups) {
+  for (const { labels, group, consumers, end, ancestry, stats } of groups) {
     metrics.lag.set(labels, stats.lag);
     metrics.backlog.set(labels, stats.backlog);
     metrics.backlogAge.set(labels, stats.backlogAgeMs / 1000);
+    metrics.stalled.set(labels, consumers.healthOf(group, stats).stalledMs / 1000);
     metrics.uncounted.set(labels, ancestry.count(stats.backlogCountedThrough + 1, end));
     metrics.inFlight.set(labels, stats.inFlight);
-    metrics.failing.set(labels, failing);
+    metrics.failing.set(labels, failingCountOf(group));
     metrics.declined.set(labels, stats.declined);
     metrics.throttled.set(labels, stats.throttled ?? 0);
     metrics.postponed.set(labels, stats.postponed ?? 0);
     metrics.heldKeys.set(labels, stats.heldKeys ?? 0);
     metrics.missed.set(labels, stats.missed ?? 0);
     metrics.parked.set(labels, stats.parked);
-    metrics.redelivered.inc(labels, redelivered);
+    metrics.redelivered.inc(labels, group.redelivered);
     metrics.skipped.inc(labels, stats.skipped);
   }
 }

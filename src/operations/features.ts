@@ -221,6 +221,8 @@ export const FEATURES = {
   // Release 0.5.0
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
   deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
+  lossTimes: { version: VERSION_7, name: 'recording when a consumer group lost events to retention' },
+  rateUsage: { version: VERSION_7, name: 'recording the used slots of a rate limit' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },
   sparseCheckpoints: { version: VERSION_7, name: 'deleting the checkpoints of old segments' },
   tagSamples: { version: VERSION_7, name: 'searching for events without a tag' },

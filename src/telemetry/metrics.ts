@@ -259,6 +259,10 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
       'flotilla_consumer_group_backlog_age_seconds',
       'Leader only: age of the oldest event in the backlog.',
     ),
+    stalled: gaugeByGroup(
+      'flotilla_consumer_group_stalled_seconds',
+      'Leader only: longest wait of an event that postponing, a rate limit or a pause does not justify.',
+    ),
     uncounted: gaugeByGroup(
       'flotilla_consumer_group_backlog_uncounted_events',
       'Leader only: events that the count of the backlog has not reached yet.',

@@ -18,10 +18,10 @@ import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-in
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
-import { warnOnce } from '../warnings.js';
 import type { Delivered, Nack } from './delivery.js';
 import { FailureDetector } from './failure-detector.js';
 import { infoOf } from './group-info.js';
+import { emitGroupWarnings } from './group-warnings.js';
 
 export interface ConsumerSessionEvents {
   joined(incarnation: string): void;
@@ -294,7 +294,7 @@ export class ConsumerSession {
   private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents, group: string): void {
     const { response, incarnation, tracksLeases, followsChanges } = message;
     this.failureDetector?.recordResponse();
-    if (message.full) warnOfFullGroup(group);
+    emitGroupWarnings(message, this.stream, group);
     if (response?.$case === 'joined') {
       const { ackTimeoutMs } = infoOf({ group: response.value });
       this.context.incarnation.observe(incarnation);
@@ -440,12 +440,4 @@ function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): p
     else answers.push({ deliveryId, more: 0, outcome });
   }
   return answers;
-}
-
-function warnOfFullGroup(group: string): void {
-  warnOnce(
-    'FLOTILLA_GROUP_FULL',
-    `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
-      'jobs; nothing is lost: retry or park those jobs',
-  );
 }

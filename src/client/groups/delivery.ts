@@ -12,7 +12,7 @@ import { durationOf } from './numbers.js';
 
 /** Options for redelivering an event. */
 export interface RetryOptions extends CallOptions {
-  /** The delay before redelivery to any consumer. Default: the consumer group's backoff. */
+  /** The delay before redelivery to any consumer, capped at 100 years. Default: the consumer group's backoff. */
   readonly afterMs?: number | undefined;
 }
 
@@ -97,7 +97,8 @@ export class Delivery<Out = Event, In = EventInput> {
 
   /**
    * Returns the event for later redelivery without using an attempt, so that it is never parked for waiting. Later
-   * events of its key wait too. The default delay is the consumer group's `backoffMs`.
+   * events of its key wait too. The default delay is the consumer group's `backoffMs`. Retention still applies,
+   * and a delay beyond the stream's max-age causes the warning FLOTILLA_LONG_DELAY.
    *
    * @example
    * if (response.status === 429) await delivery.postpone({ afterMs: 5000 });

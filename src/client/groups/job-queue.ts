@@ -109,6 +109,7 @@ export class JobQueue {
   /** Releases all events and aborts the handlers that are still running. */
   abandon(): void {
     const reason = new FlotillaError('DELIVERY_EXPIRED', 'the worker stopped before the handler finished');
+    for (const job of this.running) job.reportStart();
     for (const job of [...this.takeUnstarted(() => true), ...this.running]) {
       job.release();
       job.lose(reason);
@@ -185,8 +186,7 @@ export class JobQueue {
     if (job.lost !== undefined || job.answer === 'confirmed') return;
     if (job.answer === 'sent') job.dueMs = Math.max(job.dueMs, nowMs + SLACK_MS);
     if (nowMs < job.dueMs) {
-      if (!job.isStartReported && job.isOpen) void session.answer('extend', delivered.id);
-      job.isStartReported = true;
+      job.reportStart();
       this.checkAt(job.dueMs);
     } else if (nowMs - job.dueMs > SLACK_MS) {
       // Another handler may have blocked the process, so let the leader decide which event is charged an attempt.

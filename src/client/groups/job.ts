@@ -14,7 +14,7 @@ export class Job implements DeliveryActions {
   confirmedMs: number;
   /** When a running job times out, or a waiting one is released. */
   dueMs: number;
-  isStartReported = false;
+  private isStartReported = false;
   /** The reason the lease ended, or undefined while it is held. */
   lost: FlotillaError | undefined = undefined;
   /** Whether the acknowledgement timeout had passed when the handler settled the event or lost it. */
@@ -52,6 +52,12 @@ export class Job implements DeliveryActions {
     if (this.isOpen) this.checkDue();
     this.lost ??= reason;
     this.controller?.abort(this.lost);
+  }
+
+  /** Must precede the release or decline of a job whose handler has started, or it would not count for a rate limit. */
+  reportStart(): void {
+    if (!this.isStartReported && this.isOpen) void this.session.answer('extend', this.delivered.id);
+    this.isStartReported = true;
   }
 
   /** Releases the event for redelivery without using up an attempt. */

@@ -242,6 +242,7 @@ export class Worker<Out, In> {
 
   private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
     const isUnknown = error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION';
+    if (isUnknown) job.reportStart();
     if (isUnknown && this.decline(job, 'unreadable', describe(error))) {
       delivery.isSettled = true;
       return;
@@ -254,9 +255,13 @@ export class Worker<Out, In> {
     }
     if (!job.isOpen) return;
     delivery.isSettled = true;
-    if (kind === 'interrupted') job.release();
-    // If this fails, the event is redelivered anyway.
-    else job.refuse({ error: describe(error) }).catch(() => undefined);
+    if (kind === 'interrupted') {
+      job.reportStart();
+      job.release();
+    } else {
+      // If this fails, the event is redelivered anyway.
+      job.refuse({ error: describe(error) }).catch(() => undefined);
+    }
   }
 
   private kindOf(job: Job, error: unknown): FailureKind {

@@ -12,7 +12,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
+import { ANSWERS, deliveryToJson, LONG_DELAY_WARNING, settlementOf } from './deliveries.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created, withWarning } from './typed-response.js';
@@ -286,8 +286,9 @@ function consumerRoutes(groups: Service['groups']): Route[] {
         summary: 'Acknowledge, retry, postpone, park, release or extend deliveries',
         body: { [JSON_TYPE]: ANSWERS },
       },
-      async ({ caller, names, body }) => {
-        await groups.settle(caller, { ...names, ...settlementOf(await body.json(ANSWERS)) });
+      async ({ caller, names, body, warn }) => {
+        const onLongDelay = (): void => warn(LONG_DELAY_WARNING);
+        await groups.settle(caller, { ...names, ...settlementOf(await body.json(ANSWERS)), onLongDelay });
         return {};
       },
     ),

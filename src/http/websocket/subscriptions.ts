@@ -5,7 +5,7 @@ import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
-import { deliveryToJson } from '../routes/deliveries.js';
+import { deliveryToJson, LONG_DELAY_WARNING } from '../routes/deliveries.js';
 import type { JsonSocket } from './json-socket.js';
 
 /** The content of an `ack` message. */
@@ -171,7 +171,12 @@ export class GroupSubscription implements Subscription {
       case 'settled':
         return answer.outcome instanceof FlotillaError
           ? socket.fail(answer.outcome, { id, ref: answer.requestId })
-          : socket.send({ op: 'acked', id, ref: answer.requestId });
+          : socket.send({
+              op: 'acked',
+              id,
+              ref: answer.requestId,
+              ...(answer.hasLongDelay && { warning: LONG_DELAY_WARNING }),
+            });
     }
   }
 }

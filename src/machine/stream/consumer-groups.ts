@@ -36,6 +36,7 @@ import {
 } from './filter-ledger.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
 import type { SharedCheckpoint } from './projections.js';
+import { type RateUsage, usageAfter } from './rate-usage.js';
 import {
   type AttemptReport,
   afterAttempts,
@@ -104,6 +105,10 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly redelivered: number;
   /** The number of events that retention removed before they were settled. */
   readonly skipped: number;
+  /** @internal When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
+  readonly skippedMs?: number;
+  /** @internal */
+  readonly rateUsage?: RateUsage;
 }
 
 /** A consumer group with its long lists as trees, so that a progress update need not copy them. */
@@ -151,6 +156,10 @@ export interface GroupProgress {
   readonly detached?: readonly CounterRange[];
   /** @internal The number of entries in `failed` that only postpone their events. */
   readonly postponed?: number;
+  /** @internal */
+  readonly skippedMs?: number;
+  /** @internal */
+  readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];
   /** @internal Replaces all other fields if `group` is empty. */
@@ -366,7 +375,7 @@ export class ConsumerGroups {
       progress.deferred === undefined
         ? group
         : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
-    const { detached } = progress;
+    const { detached, skippedMs, rateUsage } = progress;
     const next = {
       ...(detached === undefined ? moved : withLedger(moved, withSettled(group.ledger, detached))),
       position: reached,
@@ -377,6 +386,9 @@ export class ConsumerGroups {
       skipped: group.skipped + progress.skipped,
       ...afterAttempts(group, reports),
     };
+    if (skippedMs !== undefined) next.skippedMs = skippedMs;
+    if (rateUsage !== undefined)
+      next.rateUsage = usageAfter(group.rateUsage, rateUsage, group.settings.rateLimit?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
     this.groups.set(key, withCompactLedger(next));

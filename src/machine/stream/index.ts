@@ -19,6 +19,7 @@ export * from './log-time.js';
 export * from './namespace-cursors.js';
 export * from './producers.js';
 export * from './projections.js';
+export type { RateUsage, Starts } from './rate-usage.js';
 export * from './recent-events.js';
 export * from './recent-keys.js';
 export * from './recurring.js';

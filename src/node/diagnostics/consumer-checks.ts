@@ -1,6 +1,6 @@
 import { type Finding, LIMITS, shellCommand } from '../../base/index.js';
 import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
-import type { Stream } from '../../stream/index.js';
+import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
 import { checkRecurring } from './recurring-checks.js';
 
 /** Checks the consumer groups, webhooks and schedule of a stream that this node leads. */
@@ -32,9 +32,9 @@ async function checkGroup(
   stalledAfterMs: number,
   sendsWebhooks: boolean,
 ): Promise<Finding[]> {
-  const { name, webhook, settings } = group;
+  const { name, webhook } = group;
   const stats = await consumers.count(group, LIMITS.backlogScrapeMs);
-  const { backlog, backlogAgeMs, members, parked, declined, missed = 0, heldKeys = 0 } = stats;
+  const { backlog, backlogAgeMs, parked, declined, missed = 0, heldKeys = 0 } = stats;
   const check = webhook === undefined ? 'consumer-group' : 'webhook';
   const findings: Finding[] = [];
   const add = (problem: string, words: string): void => {
@@ -45,8 +45,8 @@ async function checkGroup(
   const isPaused = webhook === undefined ? group.isPaused === true : pauseOf(webhook, incarnation) !== '';
   const failure = lastFailureOf(group);
   const failing = failingCountOf(group);
-  const allowedMs = stalledAfterMs + (members.length > 0 ? settings.ackTimeoutMs : 0);
-  const waitsByDesign = members.length > 0 && (stats.throttled ?? stats.postponed) !== undefined;
+  const { stalledMs, cause, hasLoss } = consumers.healthOf(group, stats);
+  const show = webhook === undefined ? 'group show' : 'webhook show';
   if (webhook !== undefined && !isPaused && !sendsWebhooks) {
     add(
       `is not delivering, because the stream's leader runs with --no-webhooks; its backlog is ${backlog}`,
@@ -58,16 +58,30 @@ async function checkGroup(
     add(`has ${countText(failing, 'failing event')}`, 'group jobs list');
   } else if (declined > 0 && backlogAgeMs > stalledAfterMs) {
     add(`has ${countText(declined, 'event')} that no connected consumer knows`, 'group jobs list');
-  } else if (!isPaused && !waitsByDesign && backlog > 0 && backlogAgeMs > allowedMs) {
-    const waiting = `has a backlog of ${backlog}, whose oldest event has waited ${Math.round(backlogAgeMs / 1000)} s`;
-    if (webhook === undefined) add(`${waiting}; connected consumers: ${members.length}`, 'group show');
-    else add(waiting, 'webhook show');
   }
+  // The findings above already explain an ordinary stall.
+  if (cause !== undefined || (findings.length === 0 && stalledMs > stalledAfterMs))
+    add(stallText(group, stats, cause), show);
+  if (hasLoss) add(`has lost ${countText(stats.skipped, 'event')} to retention, the last within seven days`, show);
   if (stats.isFull) add('has reached its memory limit, so new events wait behind its waiting jobs', 'group jobs list');
   const holding = heldKeys > 0 ? `, holding ${countText(heldKeys, 'ordering key')} until replayed or dropped` : '';
   if (parked > 0) add(`has ${countText(parked, 'parked event')}${holding}`, 'group parked list');
   if (missed > 0) add(`has missed ${countText(missed, 'event')} from before its filter grew`, 'group show');
   return findings;
+}
+
+const STALL_CAUSES = {
+  'max-age': "it may lose events to the stream's max-age",
+  paused: 'it is paused',
+  postponed: 'events have waited behind a postponed job for over a day',
+} as const;
+
+function stallText({ webhook }: ConsumerGroup, stats: ConsumerGroupStats, cause?: keyof typeof STALL_CAUSES): string {
+  const { backlog, backlogAgeMs, members } = stats;
+  const parts = [`has a backlog of ${backlog}, whose oldest event has waited ${Math.round(backlogAgeMs / 1000)} s`];
+  if (webhook === undefined) parts.push(`connected consumers: ${members.length}`);
+  if (cause !== undefined) parts.push(STALL_CAUSES[cause]);
+  return parts.join('; ');
 }
 
 function countText(count: number, noun: string): string {

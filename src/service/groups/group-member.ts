@@ -69,6 +69,7 @@ type RelayedResponse =
       readonly requestId: string;
       readonly outcome: Receipt | ErrorRecord | undefined;
       readonly expired?: readonly number[];
+      readonly hasLongDelay?: true;
     };
 
 /** One consumer's session, on the node that it is connected to. */
@@ -200,6 +201,7 @@ export class MemberSession {
         erased: (erasedIds) => void this.send({ kind: 'expired', ids: [], erasedIds }),
         changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
         full: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs, isFull: true }),
+        skipped: (ackTimeoutMs, skipped) => void this.send({ kind: 'changed', ackTimeoutMs, skipped }),
       }),
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))
@@ -234,7 +236,12 @@ export class MemberSession {
     this.joined = {
       submit: ({ settlement, credit }) => {
         if (settlement !== undefined)
-          void this.settled(settlement, () => this.settleHere({ stream, name, handle }, settlement));
+          void this.settled(settlement, (onLongDelay) =>
+            this.settleHere(
+              { stream, name, handle },
+              settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay },
+            ),
+          );
         if (credit > 0) handle.grant(credit);
         return undefined;
       },
@@ -332,11 +339,10 @@ export class MemberSession {
   /** Handles a response from the leader. A receipt is held until the local replica, if any, can serve its events. */
   private onRelayedResponse(answer: RelayedResponse, stream: Stream | undefined): Promise<void> | undefined {
     if (answer.kind !== 'settled') return this.send(answer);
-    const { requestId, outcome, expired } = answer;
-    if (expired !== undefined)
-      return this.send({ kind: 'settled', requestId, outcome: new ExpiredDeliveries(expired) });
+    const { outcome, expired, ...settled } = answer;
+    if (expired !== undefined) return this.send({ ...settled, outcome: new ExpiredDeliveries(expired) });
     if (outcome === undefined || 'code' in outcome)
-      return this.send({ kind: 'settled', requestId, outcome: outcome && errorFromRecord(outcome) });
+      return this.send({ ...settled, outcome: outcome && errorFromRecord(outcome) });
     void this.settled(answer, async () => {
       await stream?.group.observeCommit({ index: logIndex(outcome.logIndex), term: term(outcome.term) });
       return outcome;
@@ -346,17 +352,20 @@ export class MemberSession {
 
   /** Runs a settlement and sends its result or error to the consumer. Never rejects. */
   private async settled(
-    { requestId }: Pick<NumberedSettlement, 'requestId'>,
-    settle: () => Promise<Receipt | undefined>,
+    { requestId, hasLongDelay }: { readonly requestId: string; readonly hasLongDelay?: true },
+    settle: (onLongDelay: () => void) => Promise<Receipt | undefined>,
   ): Promise<void> {
     let outcome: Receipt | FlotillaError | undefined;
+    let warns = hasLongDelay;
     try {
-      outcome = await settle();
+      outcome = await settle(() => {
+        warns = true;
+      });
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       outcome = error;
     }
-    await this.send({ kind: 'settled', requestId, outcome });
+    await this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
   }
 
   /** Never rejects, because a disconnected consumer needs no response. */

@@ -55,7 +55,12 @@ export interface GroupUseCasesOptions {
 interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
   /** Return the expired ids, which a relayed error would lose. Nodes of release 0.1.0b expect the error. */
   readonly returnsExpired?: boolean;
+  /** Allows a result with `hasLongDelay`, which nodes before 0.5.0 would take for expired ids. */
+  readonly returnsLongDelay?: boolean;
 }
+
+/** A list holds the ids of expired deliveries. */
+type SettleResult = readonly number[] | { readonly hasLongDelay: true } | undefined;
 
 /** Consumer group operations for consumers and operators. Most run on the stream's leader. */
 export class GroupUseCases {
@@ -104,9 +109,11 @@ export class GroupUseCases {
     this.delete = dispatcher.register(OPERATIONS.deleteGroup, remove);
     this.pull = dispatcher.register(OPERATIONS.pull, pull);
     const settleOnLeader = dispatcher.register(OPERATIONS.settle, settle);
-    this.settle = async (caller, request, signal) => {
-      const expired = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
-      if (expired !== undefined) throw new ExpiredDeliveries(expired);
+    this.settle = async (caller, { onLongDelay, ...request }, signal) => {
+      const result = await settleOnLeader(caller, { returnsExpired: true, returnsLongDelay: true, ...request }, signal);
+      if (result === undefined) return;
+      if (!('hasLongDelay' in result)) throw new ExpiredDeliveries(result);
+      onLongDelay?.();
     };
     const unparking = (isReplay: boolean) => (context: StreamContext, request: UnparkRequest) =>
       readResources.admit(() =>
@@ -225,14 +232,18 @@ async function pull(
 
 async function settle(
   context: StreamContext,
-  { name, acknowledged, refused, extended, returnsExpired = false }: SettleRequest,
-): Promise<readonly number[] | undefined> {
+  { name, acknowledged, refused, extended, returnsExpired = false, returnsLongDelay = false }: SettleRequest,
+): Promise<SettleResult> {
   const { stream } = context;
   requireAccess(stream, name, context);
   requireOpenGroup(stream, name);
+  let result: SettleResult;
+  const onLongDelay = (): void => {
+    if (returnsLongDelay) result = { hasLongDelay: true };
+  };
   try {
-    await stream.consumers.settle(name, { acknowledged, refused, extended });
-    return undefined;
+    await stream.consumers.settle(name, { acknowledged, refused, extended, onLongDelay });
+    return result;
   } catch (error) {
     if (returnsExpired && error instanceof ExpiredDeliveries) return error.ids;
     throw error;

@@ -55,6 +55,14 @@ export type MemberAnswer =
       readonly ackTimeoutMs: number;
       /** @internal */
       readonly isFull?: true;
+      /** @internal */
+      readonly skipped?: number;
     }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
-  | { readonly kind: 'settled'; readonly requestId: string; readonly outcome: Receipt | FlotillaError | undefined };
+  | {
+      readonly kind: 'settled';
+      readonly requestId: string;
+      readonly outcome: Receipt | FlotillaError | undefined;
+      /** @internal See `Settlement.onLongDelay`. */
+      readonly hasLongDelay?: true;
+    };

@@ -35,6 +35,8 @@ export interface ConsumerPort {
   changed?(ackTimeoutMs: number): void;
   /** @internal Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
   full?(ackTimeoutMs: number): void;
+  /** @internal Like `full`, if retention has deleted unsettled events. `total` counts all of them so far. */
+  skipped?(ackTimeoutMs: number, total: number): void;
   /**
    * Called when the consumer group's filter or order changes. Unless it returns true, the consumer's session and its
    * leases end.
@@ -79,6 +81,8 @@ export interface Settlement {
   readonly batch?: SubmittedBatch | undefined;
   /** The outcome of a webhook attempt. Webhooks settle one event at a time. */
   readonly report?: AttemptReport | undefined;
+  /** @internal Called if the stream's max-age will delete a refused event before it is due. */
+  readonly onLongDelay?: (() => void) | undefined;
 }
 
 /** Some deliveries were settled after their leases had expired. The rest of the settlement is committed. */
@@ -104,6 +108,8 @@ export interface ConsumerHandle {
    * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
+  /** @internal Returns a promise if deliveries may be waiting only until their slots of a rate limit are committed. */
+  reserving?(): Promise<void> | undefined;
   /** Whether the event of a held delivery has been erased since. */
   isErased(delivery: number): boolean;
   /**

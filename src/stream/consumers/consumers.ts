@@ -23,6 +23,7 @@ import type { EventIndex } from '../event-index/index.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
+import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './local-group.js';
 import { type NewKinds, PassedEvents } from './passed-events.js';
@@ -62,7 +63,8 @@ export class Consumers {
   private readonly groups = new Map<string, LocalGroup>();
   /** The consumer groups that have a runner, so that idle ones add no work to each turn. */
   private readonly running = new Set<LocalGroup>();
-  private wasLeader = false;
+  /** When this node became the leader. Undefined on a follower. */
+  private electedMs: number | undefined;
   private runs = 0;
   private readonly unparks = new SerialQueue();
   private readonly updates = new SerialQueue();
@@ -99,9 +101,16 @@ export class Consumers {
     if (local.runner !== undefined) return stats;
     // Without a runner the keys are unknown, but a held key normally has one parked event.
     const heldKeys = state.settings.holdOnPark ? stats.parked : 0;
-    const nowMs = this.options.clock.utcMs();
-    const postponed = state.failed.filter(([, failures, retryMs]) => failures === 0 && retryMs > nowMs).length;
+    const postponed = postponedCountOf(state, this.options.clock);
     return { ...stats, ...(heldKeys > 0 && { heldKeys }), ...(postponed > 0 && { postponed }) };
+  }
+
+  /** @internal `stats` is the result of {@link count}. */
+  healthOf(state: ConsumerGroup, stats: ConsumerGroupStats): GroupHealth {
+    const { group, clock } = this.options;
+    const waits = this.groups.get(state.name)?.runner?.waits;
+    const maxAgeMs = group.state.machine.settings?.maxAgeMs;
+    return healthOf({ group: state, stats, waits, incarnation: group.incarnation, maxAgeMs, clock });
   }
 
   /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
@@ -150,6 +159,7 @@ export class Consumers {
       ...this.options,
       log: this.log,
       append: (...entry) => this.append(...entry),
+      electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
       onStopped: () => this.running.delete(local),
     });
     this.groups.set(name, local);
@@ -161,8 +171,10 @@ export class Consumers {
     const { group } = this.options;
     // A reset or deletion would fail the acknowledgements of jobs that have finished before it.
     if (change.action === 'reset' || change.action === 'delete') await this.catchUp(change.name);
+    const isNew = group.isEstablishedLeader && group.state.machine.groups.get(change.name) === undefined;
     await group.execute(groupCommand(group.self, change));
     if (change.action === 'delete') this.prune();
+    else if (isNew && change.action === 'create' && change.settings.rateLimit) this.localOf(change).created();
   }
 
   private prune(): void {
@@ -367,8 +379,10 @@ export class Consumers {
   /** Lets the runners follow the leadership and the replicated state. Called frequently. */
   onTurn(): void {
     const isLeader = this.options.group.role === 'leader';
-    if (isLeader !== this.wasLeader) this.prune();
-    this.wasLeader = isLeader;
+    if (isLeader !== (this.electedMs !== undefined)) {
+      this.electedMs = isLeader ? this.options.clock.nowMs() : undefined;
+      this.prune();
+    }
     if (this.running.size > 0) for (const local of this.running) local.onTurn();
   }
 

@@ -36,7 +36,7 @@ export class DeliveryHistory {
     history.isPostponed = failures === 0 && retryMs > 0 && pauseOrLimit > 0;
     if (retryMs === 0 && pauseOrLimit > 0) history.batchLimit = pauseOrLimit;
     // Cap the delay at the backoff, because the clock of the leader that set the retry time may have been ahead.
-    else history.retryAtMs = clock.nowMs() + Math.min(retryMs - clock.utcMs(), pauseOrLimit);
+    else history.retryAtMs = clock.nowMs() + Math.min(retryMs - clock.utcMs(), pauseOrLimit, LIMITS.delayMsMax);
     return history;
   }
 

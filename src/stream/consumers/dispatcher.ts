@@ -149,13 +149,26 @@ export class DeliveryDispatcher {
   }
 
   private dispatchWithin(limiter: RateLimiter): void {
-    const { room } = limiter;
-    const allowed = Math.min(this.left, room);
+    const { room, reservations } = limiter;
+    const possible = Math.min(this.left, room);
+    const allowed = Math.min(possible, reservations?.available() ?? possible);
     this.left = allowed;
     this.assignAndSend(this.prefersNew);
     const sent = allowed - this.left;
     if (sent > 0) this.prefersNew = !this.prefersNew;
-    if (sent === room && !this.isEmpty && this.members.size > 0) limiter.awaitRoom();
+    if (sent < room) limiter.endThrottling();
+    else if (!this.isEmpty && this.members.size > 0) limiter.awaitRoom();
+    reservations?.want(Math.max(0, Math.min(possible - sent, this.demand)));
+  }
+
+  /** The number of queued events that the consumers could take now. */
+  private get demand(): number {
+    let [events, credit] = [this.readyCount + this.isolated.length, 0];
+    for (const declined of this.declined.all())
+      if (this.leastLoaded(declined.by) !== undefined) events += declined.events.length;
+    for (const member of this.members)
+      if (this.hasRoom(member)) credit += Math.min(member.credit, this.settings.maxInFlightPerMember - member.inFlight);
+    return Math.min(events, credit);
   }
 
   private assignAndSend(prefersNew: boolean): void {

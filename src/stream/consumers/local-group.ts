@@ -16,6 +16,8 @@ export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock'
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
   readonly append: AppendProgress;
+  /** When this node last became the leader, on the monotonic clock. */
+  readonly electedMs: () => number;
   readonly onStopped: () => void;
 }
 
@@ -45,7 +47,7 @@ export class LocalGroup {
   /** The progress entries that are proposed but not yet applied. */
   private readonly writing = new Set<Promise<unknown>>();
   private counts: Counts | undefined;
-  private rateWindow: RateWindow | undefined;
+  private rate: { readonly term: Term; readonly window: RateWindow } | undefined;
   /** The runners that stopped after the last erasure or rewind, of which a stopped runner is not notified. */
   private stoppedWriters = new WeakSet<Runner>();
 
@@ -93,11 +95,11 @@ export class LocalGroup {
     this.runner?.erase(counters);
   }
 
-  /** Drops what a follower or a deleted consumer group does not need. Returns whether this object can be dropped too. */
+  /** Drops what a follower or a deleted consumer group does not need. Returns whether nothing is left. */
   prune(): boolean {
     const isDeleted = this.state === undefined;
     if (isDeleted || this.options.group.role !== 'leader') this.counts = undefined;
-    if (isDeleted) this.rateWindow = undefined;
+    if (isDeleted) this.rate = undefined;
     return isDeleted && this.running === undefined && !this.isWriting;
   }
 
@@ -179,7 +181,7 @@ export class LocalGroup {
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),
       memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
-      rateWindow: () => (this.rateWindow ??= new RateWindow()),
+      rateWindow: (current) => this.rateWindowOf(current),
       onStopped: () => {
         this.running = undefined;
         this.stoppedWriters.add(runner);
@@ -190,6 +192,22 @@ export class LocalGroup {
     this.running = { group: state, term: group.term, runner, settings: state.settings };
     runner.start();
     return runner;
+  }
+
+  /** Call when this leader has created the consumer group, so that no earlier one can have delivered its events. */
+  created(): void {
+    this.rate ??= { term: this.options.group.term, window: new RateWindow() };
+  }
+
+  private rateWindowOf(state: ConsumerGroup): RateWindow {
+    const { group, clock, electedMs } = this.options;
+    if (this.rate?.term === group.term) return this.rate.window;
+    const own = state.rateUsage === undefined ? this.rate?.window : undefined;
+    const window = own ?? RateWindow.restored(state, clock);
+    const { perMs = 0 } = state.settings.rateLimit ?? {};
+    if (perMs <= LIMITS.shortRatePeriodMs) window.opensMs = electedMs() + perMs;
+    this.rate = { term: group.term, window };
+    return window;
   }
 
   private countsOf({ generation }: ConsumerGroup): Counts {

@@ -61,6 +61,8 @@ export class OpenEvent {
   first: number;
   /** For a replayed event, the counters of the parked copies, which are settled instead of its own counter. */
   copies: CounterRange | undefined = undefined;
+  /** For a replayed event, when it was parked. */
+  parkedMs: number | undefined = undefined;
   /** The deferred ordering key for which the event was reloaded. Settling the event advances that key's cursor. */
   reloadedFor: string | undefined = undefined;
   /**
@@ -142,6 +144,11 @@ export class OpenEvent {
     withTags(event, this.tags);
     withOccurrence(event, occurredAt);
     return scheduled === undefined ? event : Object.assign(event, scheduled);
+  }
+
+  /** The time from which retention counts the event's age, in UTC milliseconds. */
+  get storedMs(): number {
+    return this.parkedMs ?? this.shared.timestampMs;
   }
 
   /** The number of the next delivery attempt. */

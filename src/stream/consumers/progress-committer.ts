@@ -13,6 +13,7 @@ import {
   type Progress,
   purgedReport,
   type RangeTree,
+  type RateUsage,
   withoutRange,
   withRange,
 } from '../../machine/stream/index.js';
@@ -34,6 +35,8 @@ interface Changes {
   readonly acknowledged: number;
   readonly parked: number;
   readonly report?: AttemptReport | undefined;
+  /** Only one change with this field may be uncommitted at a time. */
+  readonly rateUsage?: RateUsage;
 }
 
 export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
@@ -98,6 +101,10 @@ export class ProgressCommitter {
    * Set once the stream has an erasure. Cursors are then stored under the hashes of their keys instead of the names.
    */
   hidesNames = false;
+  /** Called when events are skipped. */
+  onSkipped: (() => void) | undefined = undefined;
+  /** The time to record with skipped events, in UTC milliseconds. */
+  skippedMs: number | undefined = undefined;
 
   constructor(group: ConsumerGroup, term: Term, append: AppendProgress, deferred: DeferredProgress) {
     this.deferred = deferred;
@@ -153,6 +160,7 @@ export class ProgressCommitter {
     this.closed(ranges, events.length);
     if (ranges.length + gaps.length + cursors.length + replayed.length + skipped === 0) return;
     this.totalSkipped += skipped;
+    if (skipped > 0) this.onSkipped?.();
     this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, skipped });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
@@ -279,6 +287,7 @@ export class ProgressCommitter {
     }
     deferred.push(...passed.cursors);
     const reports = changes.flatMap(reportOf);
+    const rateUsage = changes.find((change) => change.rateUsage)?.rateUsage;
     const payload = encodeProgress({
       group: name,
       generation,
@@ -292,6 +301,8 @@ export class ProgressCommitter {
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
       skipped: passed.skipped,
+      ...(passed.skipped > 0 && this.skippedMs !== undefined && { skippedMs: this.skippedMs }),
+      ...(rateUsage && { rateUsage }),
       ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
       ...(detached.length === 0 ? {} : { detached: mergeRanges(detached) }),
       ...(postponed > 0 && { postponed }),

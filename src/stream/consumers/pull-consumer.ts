@@ -82,7 +82,11 @@ export class PullConsumer {
         pull.end([]);
         this.updateCredit(handle);
       };
-      const timer = this.options.clock.after(Math.max(waitMs, this.waitMsMin), giveUp);
+      const timer = this.options.clock.after(Math.max(waitMs, this.waitMsMin), () => {
+        const reserving = handle.reserving?.();
+        if (reserving === undefined) giveUp();
+        else void reserving.then(giveUp);
+      });
       this.waitMsMin = 0;
       signal?.addEventListener('abort', giveUp);
       this.pulls.add(pull);

@@ -1,9 +1,16 @@
-import type { GroupRateLimit } from '../../base/index.js';
+import { type GroupRateLimit, LIMITS } from '../../base/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Timer } from '../../raft-group/index.js';
 import type { ConsumerState } from './consumer.js';
 import type { OpenEvent } from './open-event.js';
-import type { RateWindow } from './rate-window.js';
+import { RateReservations, type RateReservationsOptions } from './rate-reservations.js';
+
+interface RateLimiterOptions extends RateReservationsOptions {
+  /** Schedules a dispatch. */
+  readonly plan: () => void;
+  /** Whether the used slots can be stored in the replicated state. */
+  readonly canReplicate: () => boolean;
+}
 
 const MINUTE_MS = 60_000;
 /** Each period can end with a late timer, so a webhook with shorter periods would fall well below its rate. */
@@ -18,55 +25,82 @@ export function rateLimitOf({ settings, webhook }: ConsumerGroup): GroupRateLimi
 
 /**
  * Limits the rate of a consumer group or webhook. A delivery to a consumer that tracks leases occupies a slot from the
- * time it is sent, but its period begins only when the leader knows that its handler has started or will not start. The
+ * time it is sent, but its period begins only when the leader knows that its handler has started, or may have. The
  * limit therefore holds at the handlers, however long the network or a prefetch buffer delays an event.
  */
 export class RateLimiter {
   limit: GroupRateLimit;
-  private readonly window: RateWindow;
-  private readonly clock: Clock;
-  private readonly plan: () => void;
+  /** The last time until which events had to wait for a slot. */
+  throttledUntilMs = Number.NEGATIVE_INFINITY;
+  private readonly options: RateLimiterOptions;
   private readonly unstarted = new Set<OpenEvent>();
+  private readonly replicated: RateReservations;
   private timer: Timer | undefined;
 
-  constructor(limit: GroupRateLimit, window: RateWindow, clock: Clock, plan: () => void) {
+  constructor(limit: GroupRateLimit, options: RateLimiterOptions) {
     this.limit = limit;
-    this.window = window;
-    this.clock = clock;
-    this.plan = plan;
+    this.options = options;
+    this.replicated = new RateReservations(options, this.unstarted);
   }
 
-  /** The number of events that may be sent now. */
+  /** If defined, a slot must be reserved before an event is sent. */
+  get reservations(): RateReservations | undefined {
+    return this.limit.perMs > LIMITS.shortRatePeriodMs && this.options.canReplicate() ? this.replicated : undefined;
+  }
+
+  /** The number of free slots. */
   get room(): number {
-    return Math.max(0, this.window.room(this.limit, this.clock.nowMs()) - this.unstarted.size);
+    const { window, clock } = this.options;
+    return Math.max(0, window.room(this.limit, clock.nowMs()) - this.unstarted.size);
   }
 
   sent(events: readonly OpenEvent[], { port }: ConsumerState): void {
+    this.reservations?.use(events.length);
     if (port.kind === 'tracking') for (const open of events) this.unstarted.add(open);
     else this.count(events.length);
   }
 
-  /** Call when handlers have started, and when leases end. */
+  /** Call when handlers have started, and when leases end whose handlers may have. */
   started(events: readonly OpenEvent[]): void {
     const { length } = events.filter((open) => this.unstarted.delete(open));
     this.count(length);
-    if (length > 0) this.plan();
+    if (length > 0) this.changed();
+  }
+
+  /** Frees the slot of an event that its consumer gave back, unless the consumer has reported its start. */
+  returned(open: OpenEvent): void {
+    if (this.unstarted.delete(open)) this.changed();
   }
 
   /** Plans a dispatch for the time when a slot becomes free. */
   awaitRoom(): void {
+    const { window, clock, plan } = this.options;
     this.timer?.cancel();
-    const waitMs = this.window.nextExpiryMs(this.limit.perMs) - this.clock.nowMs();
-    this.timer = Number.isFinite(waitMs) ? this.clock.after(Math.max(0, Math.ceil(waitMs)), this.plan) : undefined;
+    const nowMs = clock.nowMs();
+    const freeMs = nowMs < window.opensMs ? window.opensMs : window.nextExpiryMs(this.limit.perMs);
+    if (!Number.isFinite(freeMs)) return;
+    this.throttledUntilMs = freeMs;
+    this.timer = clock.after(Math.max(0, Math.ceil(freeMs - nowMs)), plan);
+  }
+
+  /** Call when slots are left over, which can be earlier than planned. */
+  endThrottling(): void {
+    this.throttledUntilMs = Math.min(this.throttledUntilMs, this.options.clock.nowMs());
   }
 
   stop(): void {
     this.timer?.cancel();
+    this.replicated.stop();
     this.count(this.unstarted.size);
     this.unstarted.clear();
   }
 
+  private changed(): void {
+    this.reservations?.save();
+    this.options.plan();
+  }
+
   private count(starts: number): void {
-    if (starts > 0) this.window.add(starts, this.limit.perMs, this.clock.nowMs());
+    if (starts > 0) this.options.window.add(starts, this.limit.perMs, this.options.clock.nowMs());
   }
 }

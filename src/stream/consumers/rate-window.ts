@@ -1,9 +1,11 @@
-import { BoundedQueue, type GroupRateLimit } from '../../base/index.js';
+import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../base/index.js';
+import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
 
 /** The starts within one such fraction of the period share an entry, which limits the number of entries. */
 const ENTRIES_PER_PERIOD = 1024;
 
-interface Starts {
+interface Entry {
   readonly firstMs: number;
   lastMs: number;
   count: number;
@@ -11,14 +13,39 @@ interface Starts {
 
 /** The deliveries that started within the last period. A token bucket would allow twice the limit in one period. */
 export class RateWindow {
-  private readonly entries = new BoundedQueue<Starts>(Number.POSITIVE_INFINITY);
-  private newest: Starts | undefined;
+  private readonly entries = new BoundedQueue<Entry>(Number.POSITIVE_INFINITY);
+  private newest: Entry | undefined;
   private count = 0;
+  /** The number of the newest starts that the replicated state lacks. */
+  unsaved = 0;
+  /** The number of reserved slots in the replicated state. */
+  reserved = 0;
+  /** Nothing may start before this time. */
+  opensMs = Number.NEGATIVE_INFINITY;
+
+  /** Returns the window that earlier leaders have recorded. Their reservations count as starts. */
+  static restored({ rateUsage, settings }: ConsumerGroup, clock: Clock): RateWindow {
+    const window = new RateWindow();
+    if (rateUsage === undefined || settings.rateLimit === undefined) return window;
+    const [{ starts, reserved, atMs }, { perMs }] = [rateUsage, settings.rateLimit];
+    // The clock of an earlier leader may have been ahead.
+    const localMs = (utcMs: number): number => clock.nowMs() + Math.min(0, utcMs - clock.utcMs());
+    for (const [lastMs, count] of starts) window.add(count, perMs, localMs(lastMs));
+    if (reserved > 0) window.add(reserved, perMs, localMs(atMs + LIMITS.rateReservationMs + settings.ackTimeoutMs));
+    window.unsaved = reserved;
+    window.reserved = reserved;
+    return window;
+  }
+
+  get lastStartMs(): number {
+    return this.newest?.lastMs ?? 0;
+  }
 
   /** The number of deliveries that may start now. It is negative for a while after the limit was lowered. */
   room({ max, perMs }: GroupRateLimit, nowMs: number): number {
     while (this.nextExpiryMs(perMs) <= nowMs) this.count -= this.entries.shift()?.count ?? 0;
-    return max - this.count;
+    this.unsaved = Math.min(this.unsaved, this.count);
+    return nowMs < this.opensMs ? 0 : max - this.count;
   }
 
   /** When the oldest start leaves the window, or infinity if it is empty. */
@@ -34,5 +61,6 @@ export class RateWindow {
     this.newest.lastMs = nowMs;
     this.newest.count += count;
     this.count += count;
+    this.unsaved += count;
   }
 }

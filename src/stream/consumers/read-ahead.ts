@@ -276,7 +276,9 @@ export class GroupReadAhead {
   private async readReplays(): Promise<void> {
     const copier = new EventCopier();
     const read = async (): Promise<OpenEvent[]> =>
-      (await this.replays.next()).map(({ event, range }) => Object.assign(copier.copy(event), { copies: range }));
+      (await this.replays.next()).map(({ event, range, parkedMs }) =>
+        Object.assign(copier.copy(event), { copies: range, parkedMs }),
+      );
     this.add(await this.options.memory.reading(read));
     const replayed = this.replays.takeErased();
     if (replayed.length === 0) return;

@@ -9,6 +9,7 @@ import { parkedCopies } from './parked.js';
 export interface Replay {
   readonly event: Event;
   readonly range: CounterRange;
+  readonly parkedMs: number;
 }
 
 /** Finds the parked events that are marked for replay, and returns each one once. */
@@ -72,7 +73,7 @@ export class Replays {
       const before = this.seen.findLast(([, end]) => end < last)?.[1] ?? 0;
       const range = [Math.max(first, before + 1), last] as const;
       this.note(range);
-      return { event: parkedEventOf(copy).event, range };
+      return { event: parkedEventOf(copy).event, range, parkedMs: copy.timestampMs };
     });
   }
 

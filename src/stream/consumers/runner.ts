@@ -2,6 +2,7 @@ import { CoalescedTask } from '../../async/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
@@ -10,6 +11,7 @@ import { type JobQuery, listJobs } from './job-list.js';
 import { type Job, selecting } from './jobs.js';
 import { Lanes } from './lanes.js';
 import { DeliveryLeases } from './leases.js';
+import { LossNotices } from './loss-notices.js';
 import type { OpenEvent } from './open-event.js';
 import { type AppendProgress, ProgressCommitter } from './progress-committer.js';
 import { RateLimiter, rateLimitOf } from './rate-limiter.js';
@@ -25,7 +27,7 @@ export interface RunnerOptions extends SourceOptions {
   readonly append: AppendProgress;
   readonly deferred: DeferredProgress;
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
-  readonly rateWindow: () => RateWindow;
+  readonly rateWindow: (group: ConsumerGroup) => RateWindow;
   /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
   readonly onStopped: () => void;
 }
@@ -47,6 +49,16 @@ export interface RunnerStats {
   readonly isFull?: true;
 }
 
+/** What the events in memory are waiting for. */
+export interface Waits {
+  /** The events that are running, queued or in a backoff. */
+  readonly heads: readonly OpenEvent[];
+  readonly workingSet: Pick<WorkingSet, 'hasDeferred' | 'expiresInBackoff'>;
+  /** On the monotonic clock. */
+  readonly throttledUntilMs: number;
+  readonly skippedMs: number | undefined;
+}
+
 /** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
 export class Runner {
   private readonly options: RunnerOptions;
@@ -55,6 +67,7 @@ export class Runner {
   private readonly dispatcher: DeliveryDispatcher;
   private readonly workingSet: WorkingSet;
   private readonly settlements: Settlements;
+  private readonly losses: LossNotices;
   private joins = 0;
   private readonly ending = new AbortController();
   private idleTimer: Timer | undefined;
@@ -77,6 +90,11 @@ export class Runner {
     );
     this.isPaused = group.isPaused === true;
     const { progress, dispatcher, leases } = this;
+    this.losses = new LossNotices(clock, dispatcher, progress, group.skippedMs);
+    progress.onSkipped = () => {
+      this.losses.lost();
+      if (options.activeVersion.has(FEATURES.lossTimes)) progress.skippedMs = this.losses.skippedMs;
+    };
     const shared = { progress, dispatcher, signal: this.ending.signal, plan };
     const onReadFailed = (error: unknown): void => this.stop(toFlotillaError(error));
     this.workingSet = new WorkingSet({ source: options, onReadFailed, dispatch: () => this.dispatch(), ...shared });
@@ -111,6 +129,16 @@ export class Runner {
       ...(postponed > 0 && { postponed }),
       ...(heldKeys > 0 && { heldKeys }),
       ...(this.workingSet.isFull && { isFull: true }),
+    };
+  }
+
+  get waits(): Waits {
+    const { leases, dispatcher, workingSet } = this;
+    return {
+      heads: leases.all().concat(dispatcher.ready(), workingSet.backoffs.all()),
+      workingSet,
+      throttledUntilMs: dispatcher.limiter?.throttledUntilMs ?? Number.NEGATIVE_INFINITY,
+      skippedMs: this.losses.skippedMs,
     };
   }
 
@@ -212,6 +240,7 @@ export class Runner {
   join(port: ConsumerPort): ConsumerHandle {
     const member = new ConsumerState(port, ++this.joins);
     this.dispatcher.members.add(member);
+    this.losses.joined();
     this.idleTimer?.cancel();
     this.workingSet.wake();
     return {
@@ -220,6 +249,11 @@ export class Runner {
         this.plan();
       },
       settle: (settlement) => this.settlements.settle(member, settlement),
+      reserving: () => {
+        const reservations = this.dispatcher.limiter?.reservations;
+        if (reservations !== undefined) this.dispatch();
+        return reservations?.served();
+      },
       isErased: (delivery) => this.leases.get(delivery)?.isErased === true,
       leave: (isDismissed = false) => this.leave(member, isDismissed),
     };
@@ -273,7 +307,16 @@ export class Runner {
       dispatcher.limiter?.stop();
       dispatcher.limiter = undefined;
     } else if (dispatcher.limiter !== undefined) dispatcher.limiter.limit = limit;
-    else dispatcher.limiter = new RateLimiter(limit, options.rateWindow(), options.clock, () => this.plan());
+    else
+      dispatcher.limiter = new RateLimiter(limit, {
+        clock: options.clock,
+        window: options.rateWindow(group),
+        progress: this.progress,
+        plan: () => this.plan(),
+        dispatch: () => this.dispatch(),
+        // A webhook's requests are spread evenly, so a new leader causes no burst.
+        canReplicate: () => group.webhook === undefined && options.activeVersion.has(FEATURES.rateUsage),
+      });
   }
 
   private plan(): void {
@@ -282,6 +325,7 @@ export class Runner {
   }
 
   private dispatch(): void {
+    if (this.isPaused) this.dispatcher.limiter?.reservations?.want(0);
     if (this.isSuspended || this.isPaused) return;
     this.dispatcher.dispatch();
     if (this.dispatcher.hasQueued) this.progress.unblock();

@@ -1,4 +1,4 @@
-import { FlotillaError, ignoreFailure, invalidArgument } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
@@ -46,7 +46,7 @@ export class Settlements {
   }
 
   async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
-    const { acknowledged, refused, extended, batch, report } = settlement;
+    const { acknowledged, refused, extended, batch } = settlement;
     const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
@@ -78,7 +78,7 @@ export class Settlements {
     const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
     if (extended.length > 0) this.extend(member, extended.map(find), new Set(settlement.held));
     member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
-    const nacks = failures.map(({ open, refusal }) => open && this.nack(open, refusal, report));
+    const nacks = failures.map(({ open, refusal }) => open && this.refuse(open, refusal, settlement));
     const refusing = nacks.length === 0 ? undefined : Promise.all(nacks);
     const acknowledging = this.acknowledge(member, settled, settlement, refusing);
     if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
@@ -177,6 +177,13 @@ export class Settlements {
     this.scheduleExpiry();
   }
 
+  private refuse(open: OpenEvent, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> {
+    if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open);
+    const committed = this.nack(open, refusal, report);
+    if (this.workingSet.expiresInBackoff(open)) onLongDelay?.();
+    return committed;
+  }
+
   /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
   private async nack(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
     const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
@@ -222,7 +229,9 @@ export class Settlements {
     this.options.plan();
   }
 
-  private retry(open: OpenEvent, delayMs: number, report?: AttemptReport, isPostponed = false): Promise<void> {
+  private retry(open: OpenEvent, afterMs: number, report?: AttemptReport, isPostponed = false): Promise<void> {
+    // A longer delay means "until `retryNow()`", and its end may not be a valid date.
+    const delayMs = Math.min(afterMs, LIMITS.delayMsMax);
     const history = open.requireHistory();
     history.declinedBy = undefined;
     history.isPostponed = isPostponed;

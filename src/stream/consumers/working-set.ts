@@ -108,6 +108,11 @@ export class WorkingSet {
     else this.lanes.parkedHolds?.add(open.event, copy);
   }
 
+  /** Whether later events of an event's key were left in the log. */
+  hasDeferred({ lane }: OpenEvent): boolean {
+    return lane !== undefined && this.readAhead.isDeferred(lane.name);
+  }
+
   unreadOf(key: string): readonly CounterRange[] {
     return this.readAhead.unreadOf(key);
   }
@@ -184,6 +189,15 @@ export class WorkingSet {
       this.skip([open], [], !open.isErased);
     else if (delayMs <= 0) this.requeue(open);
     else this.backoffs.add(open, delayMs);
+  }
+
+  /** Whether the stream's max-age will delete an event before its backoff ends. */
+  expiresInBackoff({ history, storedMs }: OpenEvent): boolean {
+    const { log, clock } = this.source;
+    const maxAgeMs = log.group.state.machine.settings?.maxAgeMs;
+    if (maxAgeMs === undefined || history === undefined) return false;
+    const leftMs = history.retryAtMs - clock.nowMs();
+    return leftMs > 0 && clock.utcMs() + leftMs > storedMs + maxAgeMs;
   }
 
   /** Ends the backoff of the matching events, and returns their number. */

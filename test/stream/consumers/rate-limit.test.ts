@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { ActiveVersion } from '../../../src/operations/index.js';
 import { RateWindow } from '../../../src/stream/consumers/rate-window.js';
 import { jobs, TestGroup } from './test-group.js';
 
@@ -18,7 +19,7 @@ test('a prefetched event keeps its slot until one period after its handler start
   assert.equal(member.inbox.length, 3);
 });
 
-test('a reset or a time without consumers allows no extra delivery, and a new leader at most max', async () => {
+test('a reset, a time without consumers or a new leader allows no extra delivery', async () => {
   const group = await TestGroup.create({ rateLimit: { max: 2, perMs: 60_000 } });
   await group.append(jobs(9));
   const first = await group.join();
@@ -29,7 +30,7 @@ test('a reset or a time without consumers allows no extra delivery, and a new le
   const third = await group.join();
   await group.failOver();
   const counts = [first, second, third, await group.join()].map(({ inbox }) => inbox.length);
-  assert.deepEqual(counts, [2, 0, 0, 2]);
+  assert.deepEqual(counts, [2, 0, 0, 0]);
 });
 
 test('an event that is always postponed leaves half of the rate to the others', async () => {
@@ -56,4 +57,69 @@ test('the window of a high limit stays small, and never frees a slot early', () 
     [20_018, 20_019, 39_999].map((nowMs) => window.room(limit, nowMs)),
     [0, 20, 20_000],
   );
+});
+
+const DAILY = { rateLimit: { max: 2, perMs: 86_400_000 } };
+
+for (const isDeclined of [true, false])
+  test(`a ${isDeclined ? 'declined' : 'released'} event frees its slot, unless its handler has started`, async () => {
+    const group = await TestGroup.create(DAILY);
+    await group.append(jobs(9));
+    const old = await group.join(9, 'tracking');
+    const ids = old.inbox.map(({ id }) => id);
+    await group.settle(old, { extended: ids.slice(1) });
+    await group.settle(old, { refused: ids.map((id) => ({ id, isReleased: true, isDeclined })), cancelsCredit: true });
+    await group.failOver();
+    assert.equal((await group.join(9, 'tracking')).inbox.length, 1);
+  });
+
+test('deliveries count after a failover even if their starts were never reported', async () => {
+  const group = await TestGroup.create(DAILY);
+  await group.append(jobs(9));
+  const counts: number[] = [];
+  for (const _ of [1, 2, 3]) {
+    counts.push((await group.join(1, 'tracking')).inbox.length);
+    await group.failOver();
+  }
+  assert.deepEqual(counts, [1, 1, 0]);
+});
+
+test('a leader without a majority uses no slots', async () => {
+  const group = await TestGroup.create(DAILY);
+  await group.append(jobs(9));
+  const member = await group.join(0);
+  group.cluster.cut(1);
+  member.handle.grant(9);
+  await group.cluster.advance(100);
+  assert.equal(member.inbox.length, 0);
+});
+
+test('a pull that does not wait for events still waits for its slots to be reserved', async () => {
+  const group = await TestGroup.create(DAILY);
+  await group.append(jobs(9));
+  const counts: number[] = [];
+  for (const _ of [1, 2, 3])
+    counts.push((await group.finish(group.stream.consumers.pull('a', { limit: 1, waitMs: 0 }))).length);
+  assert.deepEqual(counts, [1, 1, 0]);
+});
+
+test('a short period writes nothing, and a new leader waits for one period instead', async () => {
+  const group = await TestGroup.create({ rateLimit: { max: 2, perMs: 1000 } });
+  await group.append(jobs(9));
+  assert.equal((await group.join()).inbox.length, 2);
+  await group.failOver();
+  const { inbox } = await group.join();
+  assert.equal(inbox.length, 0);
+  await group.cluster.advance(600);
+  assert.deepEqual([inbox.length, group.state.rateUsage], [2, undefined]);
+});
+
+test('before cluster version 7, neither the used slots nor the time of a loss are stored', async () => {
+  const group = await TestGroup.create();
+  Object.assign(group.stream.consumers['options'], { activeVersion: new ActiveVersion(6) });
+  await group.set(DAILY);
+  await group.append(jobs(9));
+  assert.deepEqual(await group.work(await group.join()), [1, 2]);
+  await group.retain(1);
+  assert.deepEqual([group.state.skipped, group.state.skippedMs, group.state.rateUsage], [6, undefined, undefined]);
 });

@@ -358,6 +358,7 @@ export interface ConsumeResponse {
   followsChanges: boolean;
   defersCommits: boolean;
   full: boolean;
+  skipped?: number | undefined;
 }
 
 export interface ExpiredDeliveries {
@@ -384,6 +385,7 @@ export interface Settled {
   requestId: string;
   outcome: { $case: "receipt"; value: Receipt } | { $case: "failure"; value: Failure } | undefined;
   expiredIds: number[];
+  longDelay: boolean;
 }
 
 function createBaseGroupSettings(): GroupSettings {
@@ -3858,6 +3860,7 @@ function createBaseConsumeResponse(): ConsumeResponse {
     followsChanges: false,
     defersCommits: false,
     full: false,
+    skipped: undefined,
   };
 }
 
@@ -3900,6 +3903,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     }
     if (message.full !== false) {
       writer.uint32(96).bool(message.full);
+    }
+    if (message.skipped !== undefined) {
+      writer.uint32(104).uint64(message.skipped);
     }
     return writer;
   },
@@ -4011,6 +4017,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.full = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.skipped = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -4283,7 +4297,7 @@ export const Delivery: MessageFns<Delivery> = {
 };
 
 function createBaseSettled(): Settled {
-  return { requestId: "0", outcome: undefined, expiredIds: [] };
+  return { requestId: "0", outcome: undefined, expiredIds: [], longDelay: false };
 }
 
 export const Settled: MessageFns<Settled> = {
@@ -4305,6 +4319,9 @@ export const Settled: MessageFns<Settled> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    if (message.longDelay !== false) {
+      writer.uint32(40).bool(message.longDelay);
     }
     return writer;
   },
@@ -4363,6 +4380,14 @@ export const Settled: MessageFns<Settled> = {
             }
 
             break;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.longDelay = reader.bool();
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -1,0 +1,32 @@
+import type { proto } from '../../wire/index.js';
+import { warnOnce } from '../warnings.js';
+
+/** Emits the process warnings that the leader has attached to a message for a consumer. */
+export function emitGroupWarnings(
+  { full, skipped, response }: proto.ConsumeResponse,
+  stream: string,
+  group: string,
+): void {
+  if (full)
+    warnOnce(
+      'FLOTILLA_GROUP_FULL',
+      `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
+        'jobs; nothing is lost: retry or park those jobs',
+    );
+  if (skipped !== undefined)
+    warnOnce(
+      'FLOTILLA_SKIPPED_EVENTS',
+      `retention has deleted events that ${describe(stream, group)} had not handled, ${skipped} in total; ` +
+        "raise the stream's limits, or handle events sooner",
+    );
+  if (response?.$case === 'settled' && response.value.longDelay)
+    warnOnce(
+      'FLOTILLA_LONG_DELAY',
+      `a job of ${describe(stream, group)} is not due until after the stream's max-age, so retention will delete it ` +
+        'first; use a shorter delay or raise max-age',
+    );
+}
+
+function describe(stream: string, group: string): string {
+  return `consumer group "${group}" of stream "${stream}"`;
+}

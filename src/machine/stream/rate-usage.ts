@@ -1,0 +1,29 @@
+/** The starts within one such fraction of the period share an entry, which has the time of the last of them. */
+const ENTRIES_PER_PERIOD = 96;
+
+/** Deliveries that started no later than a time, in UTC milliseconds by the clock of the leader that recorded them. */
+export type Starts = readonly [lastMs: number, count: number];
+
+/** The used slots of a consumer group's rate limit. In a progress update, `starts` has only the new ones. */
+export interface RateUsage {
+  /** When the leader wrote the update. */
+  readonly atMs: number;
+  /** Oldest first. */
+  readonly starts: readonly Starts[];
+  /** The number of further deliveries that may start without another update. */
+  readonly reserved: number;
+}
+
+export function usageAfter(before: RateUsage | undefined, update: RateUsage, perMs: number): RateUsage {
+  const partOf = (timeMs: number): number => Math.floor(timeMs / (perMs / ENTRIES_PER_PERIOD));
+  const starts: Starts[] = [];
+  for (const [recordedMs, count] of [...(before?.starts ?? []), ...update.starts]) {
+    // The clock of an earlier leader may have been ahead.
+    const timeMs = Math.min(recordedMs, update.atMs);
+    if (timeMs + perMs <= update.atMs) continue;
+    const last = starts.at(-1);
+    if (last === undefined || partOf(timeMs) > partOf(last[0])) starts.push([timeMs, count]);
+    else starts[starts.length - 1] = [Math.max(last[0], timeMs), last[1] + count];
+  }
+  return { ...update, starts };
+}

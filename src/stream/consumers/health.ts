@@ -1,0 +1,89 @@
+import { LIMITS } from '../../base/index.js';
+import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
+import type { CountedStats } from './backlog.js';
+import { isRecentLoss } from './loss-notices.js';
+import type { RunnerStats, Waits } from './runner.js';
+
+/** The one assessment of a consumer group that `doctor` and the metrics for alerts both report. */
+export interface GroupHealth {
+  /** The longest time for which an event has waited without a good reason, or 0. */
+  readonly stalledMs: number;
+  /** Set if a wait that is normally intended counts as a stall. */
+  readonly cause?: 'max-age' | 'paused' | 'postponed';
+  /** Whether retention has recently deleted unsettled events. */
+  readonly hasLoss: boolean;
+}
+
+interface Observed {
+  readonly group: ConsumerGroup;
+  readonly stats: RunnerStats & CountedStats;
+  /** Undefined without a runner. */
+  readonly waits: Waits | undefined;
+  readonly incarnation: string;
+  readonly maxAgeMs: number | undefined;
+  readonly clock: Clock;
+}
+
+type Stall = Omit<GroupHealth, 'hasLoss'>;
+
+/** An event is at risk once it has waited for this share of the stream's max-age. */
+const RISKY_AGE_SHARE = 0.75;
+
+export function healthOf(observed: Observed): GroupHealth {
+  const { group, stats, waits, clock } = observed;
+  const hasLoss = stats.skipped > group.skipped || isRecentLoss((waits ?? group).skippedMs, clock);
+  return { ...stallOf(observed), hasLoss };
+}
+
+function stallOf(observed: Observed): Stall {
+  const { group, stats, waits, clock } = observed;
+  const { backlog, backlogAgeMs: ageMs, members } = stats;
+  if (backlog === 0) return { stalledMs: 0 };
+  if (isAtRisk(observed)) return { stalledMs: ageMs, cause: 'max-age' };
+  if (isPausedOnPurpose(observed))
+    return ageMs > LIMITS.intendedWaitMs ? { stalledMs: ageMs, cause: 'paused' } : { stalledMs: 0 };
+  if (waits === undefined || members.length === 0)
+    return { stalledMs: backlog > postponedCountOf(group, clock) ? ageMs : 0 };
+  if (stats.isFull) return { stalledMs: ageMs };
+  const { ownMs, behindMs } = waits.heads.some(({ history }) => history?.isPostponed)
+    ? longestWaits(waits, clock)
+    : { ownMs: ageMs, behindMs: 0 };
+  if (behindMs > LIMITS.intendedWaitMs) return { stalledMs: behindMs, cause: 'postponed' };
+  const unthrottledMs = stats.throttled === undefined ? clock.nowMs() - waits.throttledUntilMs : 0;
+  return { stalledMs: Math.max(0, Math.min(ownMs, unthrottledMs) - group.settings.ackTimeoutMs) };
+}
+
+/** Counts the postponed jobs in the replicated state, which does not reveal those that have also failed. */
+export function postponedCountOf({ failed }: ConsumerGroup, clock: Clock): number {
+  const nowMs = clock.utcMs();
+  return failed.filter(([, failures, retryMs]) => failures === 0 && retryMs > nowMs).length;
+}
+
+/** A webhook can also be paused by its failures. */
+function isPausedOnPurpose({ group, incarnation }: Observed): boolean {
+  if (group.webhook === undefined) return group.isPaused === true;
+  return pauseOf(group.webhook, incarnation) !== '' && failingCountOf(group) === 0;
+}
+
+function isAtRisk({ group, stats, waits, maxAgeMs }: Observed): boolean {
+  if (maxAgeMs === undefined) return false;
+  if (stats.backlogAgeMs > RISKY_AGE_SHARE * maxAgeMs) return true;
+  const { max = 1, perMs = 0 } = group.settings.rateLimit ?? {};
+  if (Math.floor((stats.backlog - stats.inFlight - 1) / max) * perMs > maxAgeMs) return true;
+  return waits?.heads.some((open) => waits.workingSet.expiresInBackoff(open)) === true;
+}
+
+/** `ownMs` counts a postponed job from when it was due. `behindMs` is for the later events of its key. */
+function longestWaits({ heads, workingSet }: Waits, clock: Clock): { ownMs: number; behindMs: number } {
+  const [nowMs, utcMs] = [clock.nowMs(), clock.utcMs()];
+  let [ownMs, behindMs] = [0, 0];
+  for (const open of heads) {
+    const { history, behind, storedMs } = open;
+    ownMs = Math.max(ownMs, history?.isPostponed ? nowMs - history.retryAtMs : utcMs - storedMs);
+    // The age of deferred events is unknown, but they are no older than the job.
+    if (history?.isPostponed && (behind !== undefined || workingSet.hasDeferred(open)))
+      behindMs = Math.max(behindMs, utcMs - (behind ?? open).storedMs);
+  }
+  return { ownMs, behindMs };
+}

@@ -1,0 +1,154 @@
+/** Jobs that wait for days: retention, diagnostics, and rate limits with long periods. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
+import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
+import { captureCodedWarnings } from '../../support/warnings.js';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+type Handler = (delivery: Delivery) => unknown;
+
+/** Runs a worker until its cluster closes. */
+function work(group: ConsumerGroup, handler: Handler): void {
+  void assert.rejects(group.run(handler, { onFailure: () => undefined, stopTimeoutMs: 1 }), { code: 'CANCELLED' });
+}
+
+function jobs(count: number, namespace?: string): { namespace: string }[] {
+  return Array.from({ length: count }, (_, at) => ({ namespace: namespace ?? `/jobs/${at}` }));
+}
+
+async function findingsOf({ client }: TestCluster): Promise<string> {
+  const findings = await client.diagnose();
+  return findings.flatMap(({ check, evidence }) => (check === 'consumer-group' ? evidence : [])).join('\n');
+}
+
+const postponing =
+  (afterMs: number): Handler =>
+  (delivery) =>
+    delivery.postpone({ afterMs });
+
+const WAITS: Record<string, { options?: GroupOptions; handler?: Handler; key?: string; lost: number }> = {
+  postponing: { handler: postponing(2 * DAY_MS), lost: 3 },
+  'a backoff': { options: { backoffMs: DAY_MS, backoffMaxMs: DAY_MS }, handler: () => assert.fail(), lost: 3 },
+  'an earlier job': { handler: postponing(9 * HOUR_MS), key: '/one', lost: 3 },
+  'a rate limit': { options: { rateLimit: { max: 1, perMs: 15 * HOUR_MS } }, lost: 1 },
+  'a pause': { lost: 3 },
+};
+
+for (const [cause, { options, handler, key, lost }] of Object.entries(WAITS))
+  test(`a job that expires because of ${cause} is reported before and afterwards`, async (context) => {
+    const warnings = captureCodedWarnings(context);
+    await using cluster = await startTestCluster();
+    const group = cluster.client.group('g', options);
+    await cluster.client.setStream({ maxAgeMs: 20 * HOUR_MS });
+    await group.create();
+    if (cause === 'a pause') await group.pause();
+    work(group, handler ?? (() => undefined));
+    await cluster.client.append(jobs(3, key));
+    await cluster.advanceTime(19 * HOUR_MS);
+    assert.match(await findingsOf(cluster), /may lose events to the stream's max-age/);
+    assert.deepEqual(
+      warnings.splice(0).map((text) => text.split(':')[0]),
+      handler ? ['FLOTILLA_LONG_DELAY'] : [],
+    );
+    await cluster.advanceTime(2 * DAY_MS);
+    assert.match(warnings.join(), new RegExp(`^FLOTILLA_SKIPPED_EVENTS: .*"g".* ${lost} in total`));
+    await cluster.restart(1);
+    assert.match(await findingsOf(cluster), new RegExp(`has lost ${lost} events? to retention`));
+    await cluster.advanceTime(7 * DAY_MS);
+    assert.equal(await findingsOf(cluster), '');
+  });
+
+test('a worker that starts after a loss warns, but not for a later consumer group', async (context) => {
+  const warnings = captureCodedWarnings(context);
+  await using cluster = await startTestCluster();
+  const { client } = cluster;
+  await client.setStream({ maxEvents: 1 });
+  await client.group('old').create();
+  await client.append(jobs(3));
+  await cluster.advanceTime(DAY_MS);
+  for (const name of ['old', 'new']) work(client.group(name), () => undefined);
+  await cluster.advanceTime(1000);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.join(), /"old".* 2 in total/);
+});
+
+test('the retention of a replayed job starts when it was parked', async (context) => {
+  const warnings = captureCodedWarnings(context);
+  await using cluster = await startTestCluster();
+  const group = cluster.client.group('g');
+  await cluster.client.setStream({ maxAgeMs: DAY_MS });
+  const steps: Handler[] = [postponing(15 * HOUR_MS), (job) => job.park('later'), postponing(15 * HOUR_MS)];
+  work(group, (job) => steps.shift()?.(job));
+  await cluster.client.append(jobs(1));
+  await cluster.advanceTime(16 * HOUR_MS);
+  await group.replayParked();
+  await cluster.advanceTime(16 * HOUR_MS);
+  assert.deepEqual([(await group.info()).acknowledged, warnings], [1, []]);
+});
+
+test('a postponed job is not a stall, but jobs that wait behind it for days are', async () => {
+  await using cluster = await startTestCluster();
+  work(cluster.client.group('g'), postponing(DAY_MS));
+  await cluster.client.append(jobs(1, '/one'));
+  await cluster.advanceTime(3.5 * DAY_MS);
+  await cluster.client.append(jobs(49, '/one'));
+  await cluster.advanceTime(HOUR_MS);
+  assert.equal(await findingsOf(cluster), '');
+  await cluster.advanceTime(15 * DAY_MS);
+  assert.match(await findingsOf(cluster), /backlog of 50.*behind a postponed job/);
+});
+
+for (const method of ['postpone', 'retry'] as const)
+  test(`${method}() waits at most as long as a scheduled event`, async () => {
+    await using cluster = await startTestCluster();
+    const group = cluster.client.group('g');
+    work(group, (job) => job[method]({ afterMs: Number.MAX_SAFE_INTEGER }));
+    await cluster.client.append(jobs(1));
+    await cluster.advanceTime(0);
+    const [job] = await group.jobs();
+    assert.equal(Math.round((Number(job?.nextTryAt) - cluster.now()) / DAY_MS), LIMITS.delayMsMax / DAY_MS);
+  });
+
+for (const nodes of [1, 3])
+  test(`a daily limit holds across restarts of the leader of ${nodes}`, async () => {
+    await using cluster = await startTestCluster({ nodes });
+    const group = cluster.client.group('g', { rateLimit: { max: 10, perMs: DAY_MS } });
+    let runs = 0;
+    work(group, () => void runs++);
+    for (const [appended, expected] of [
+      [4, 4],
+      [46, 10],
+      [1, 10],
+    ] as const) {
+      await cluster.client.append(jobs(appended));
+      await cluster.advanceTime(HOUR_MS);
+      await cluster.restart(cluster.leader() ?? 1);
+      await until('the worker is back', async () => (await group.info()).members.length === 1);
+      await cluster.advanceTime(HOUR_MS);
+      assert.equal(runs, expected);
+    }
+    await cluster.advanceTime(19 * HOUR_MS);
+    assert.equal(runs, 14);
+    await cluster.advanceTime(2 * HOUR_MS);
+    assert.deepEqual([runs, await findingsOf(cluster)], [20, '']);
+  });
+
+test('the events that an old worker declines leave the daily limit to the next release', async () => {
+  await using cluster = await startTestCluster();
+  const options = { growFilter: true, rateLimit: { max: 10, perMs: DAY_MS } };
+  const newer = cluster.client.group('g', { glob: ['/old', '/jobs/*'], ...options });
+  await newer.create();
+  work(cluster.connect().group('g', { glob: '/old', ...options }), () => undefined);
+  await cluster.client.append(jobs(12));
+  await cluster.advanceTime(HOUR_MS);
+  assert.equal((await newer.info()).declined, 12);
+  work(newer, () => undefined);
+  await cluster.advanceTime(HOUR_MS);
+  assert.equal((await newer.info()).acknowledged, 10);
+});

@@ -1,0 +1,104 @@
+/** Months of a worker's life in virtual time. `test/cluster/workers/model.test.ts` covers crashes of real processes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { present, seededRandom } from '../../../src/base/index.js';
+import type { Delivery } from '../../../src/client/index.js';
+import { startTestCluster } from '../../support/in-memory.js';
+import { scaled } from '../../support/scale.js';
+import { until } from '../../support/until.js';
+import { captureCodedWarnings } from '../../support/warnings.js';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+const MAX_AGE_MS = 30 * DAY_MS;
+const DAILY_LIMIT = 6;
+
+interface Plan {
+  readonly namespace: string;
+  readonly expiresMs: number;
+  dueMs: number;
+  outcome?: 'handled' | 'parked';
+}
+
+class Model {
+  readonly plans: Plan[] = [];
+  readonly violations: string[] = [];
+  readonly below: (count: number) => number;
+  private readonly startsMs: number[] = [];
+  private readonly now: () => number;
+
+  constructor(seed: number, now: () => number) {
+    const random = seededRandom(seed);
+    this.below = (count) => Math.floor(random() * count);
+    this.now = now;
+  }
+
+  newJobs(): { namespace: string; data: string }[] {
+    return Array.from({ length: 1 + this.below(12) }, () => {
+      const namespace = `/${this.below(20)}`;
+      return {
+        namespace,
+        data: String(this.plans.push({ namespace, expiresMs: this.now() + MAX_AGE_MS, dueMs: 0 }) - 1),
+      };
+    });
+  }
+
+  count(outcome: Plan['outcome']): number {
+    return this.plans.filter((plan) => plan.outcome === outcome).length;
+  }
+
+  async handle(delivery: Delivery): Promise<void> {
+    const [number, nowMs] = [Number(delivery.event.text()), this.now()];
+    const plan = present(this.plans[number], 'the job was planned');
+    const earlier = this.plans.slice(0, number).filter(({ namespace }) => namespace === plan.namespace);
+    const broken = {
+      'runs again': plan.outcome !== undefined,
+      'runs early': nowMs < plan.dueMs,
+      'exceeds the limit': nowMs - (this.startsMs.at(-DAILY_LIMIT) ?? 0) < DAY_MS,
+      'overtakes a job': earlier.some(({ outcome, expiresMs }) => outcome === undefined && expiresMs > nowMs),
+    };
+    for (const [rule, isBroken] of Object.entries(broken)) if (isBroken) this.violations.push(`job ${number} ${rule}`);
+    this.startsMs.push(nowMs);
+    const choice = this.below(10);
+    if (choice === 0) throw new Error('the provider is down');
+    if (choice <= 3) {
+      const afterMs = (1 + this.below(5)) * 7 * DAY_MS;
+      plan.dueMs = nowMs + afterMs;
+      return await delivery[choice === 1 ? 'retry' : 'postpone']({ afterMs });
+    }
+    plan.outcome = choice === 4 ? 'parked' : 'handled';
+    if (choice === 4) await delivery.park('invalid');
+  }
+}
+
+for (let seed = 1; seed <= scaled(2, 20); seed++)
+  test(`over months, every job is handled, parked or reported as expired (seed ${seed})`, async (context) => {
+    const warnings = captureCodedWarnings(context);
+    await using cluster = await startTestCluster({ nodes: seed % 2 === 0 ? 3 : 1 });
+    const { client } = cluster;
+    const model = new Model(seed, () => cluster.now());
+    await client.setStream({ maxAgeMs: MAX_AGE_MS });
+    const rateLimit = { max: DAILY_LIMIT, perMs: DAY_MS };
+    const group = client.group('g', { glob: '/*', rateLimit, backoffMs: 5 * HOUR_MS, backoffMaxMs: DAY_MS });
+    await group.create();
+    const stop = new AbortController();
+    const worker = group.run((job) => model.handle(job), { signal: stop.signal, onFailure: () => undefined });
+    let reported = 0;
+    for (let round = 0; round < 30; round++) {
+      const isBusy = round < 22;
+      if (isBusy) await client.append(model.newJobs());
+      await (model.below(6) === 0 ? group.pause() : group.resume());
+      await cluster.advanceTime((isBusy ? model.below(72) : 100) * HOUR_MS + 60_000);
+      if (model.below(3) === 0) await cluster.restart(present(cluster.leader(), 'there is a leader'));
+      await until('the worker is connected', async () => (await group.info()).members.length === 1);
+      reported = Number(/has lost (\d+)/.exec(JSON.stringify(await client.diagnose()))?.[1] ?? reported);
+    }
+    stop.abort();
+    await worker;
+    const { acknowledged, skipped, backlog } = await group.info();
+    const expired = model.count(undefined);
+    assert.deepEqual(model.violations, []);
+    assert.deepEqual([acknowledged, skipped, reported, backlog], [model.count('handled'), expired, expired, 0]);
+    assert.ok(acknowledged > 0 && expired > 0 && model.count('parked') > 0);
+    assert.match(warnings.join(), /FLOTILLA_LONG_DELAY.*FLOTILLA_SKIPPED_EVENTS/s);
+  });
