@@ -73,7 +73,8 @@ export class HistoryObjects {
   async checkWriting(utcMs: number): Promise<void> {
     const probe = this.newName('single', 0, utcMs);
     await this.put(probe, {});
-    // A bucket may lock young objects. No manifest refers to this one, so a sweep deletes it later.
+    // Ignore a failed deletion, because a bucket may lock young objects. No manifest refers to the probe, so
+    // a sweep deletes it later.
     await this.delete(probe.name).catch(ignoreFailure);
   }
 

@@ -28,7 +28,7 @@ export async function openWarnings(directory: Directory, warnings: readonly Back
   return messages;
 }
 
-/** For a node without a URL. `lastUrl` is where the cluster last uploaded to, or empty. */
+/** Returns the warnings for a node without a URL. `lastUrl` is where the cluster last uploaded to, or empty. */
 export async function missingUrlWarnings(
   { directory, config }: Pick<NodeParts, 'directory' | 'config'>,
   lastUrl: string,

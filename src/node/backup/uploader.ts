@@ -82,7 +82,7 @@ export class Uploader {
     const { directory } = this.parts;
     const warnings = this.session?.warnings ?? [];
     if (warnings.length === 0) return [];
-    // `checkRestore` reports the history from before a recovery.
+    // Omit warnings about the history from before a recovery, because `checkRestore` reports it.
     const history = (await readRestoreNotes(directory).catch(ignoreFailure))?.history;
     return await openWarnings(
       directory,
@@ -129,7 +129,7 @@ export class Uploader {
     const endMs = performance.now() + timeoutMs;
     const uploading = this.rounds.run(() => this.uploadRest()).catch(messageOf);
     const failure = (await withTimeout(timeoutMs, uploading)) ?? `the upload took over ${Math.round(timeoutMs)} ms`;
-    // A store that is only ever opened briefly has no other chance to merge and purge.
+    // Merge and purge before a single node stops, because a store that is only opened briefly has no other chance.
     if (failure === '' && this.session !== undefined && this.parts.member.members.length === 1)
       await withTimeout(Math.max(0, Math.min(FLUSH_MS, endMs - performance.now())), this.session.maintain());
     if (failure === '') await this.report();
@@ -249,7 +249,7 @@ export class Uploader {
   }
 
   private async upload(session: UploadSession): ReturnType<UploadSession['upload']> {
-    // A full or failing disk must not stop the backup.
+    // Ignore a failed check, because a full or failing disk must not stop the backup.
     await this.checkOrigin().catch(ignoreFailure);
     const outcome = await session.upload(() => this.isLeaving || this.isEnding);
     this.access = 'working';
@@ -260,7 +260,7 @@ export class Uploader {
 
   private async checkOrigin(): Promise<void> {
     const { directory, config } = this.parts;
-    // The operator confirms a move by deleting the file, and a later copy must be noticed too.
+    // Recreate the origin file, which the operator deletes to confirm a move, so that a later copy is noticed too.
     await new DirectoryOrigin(directory, config.url).claim();
     if (this.hasCheckedOrigin) return;
     const warning = await copiedOriginWarning(directory, config.url);

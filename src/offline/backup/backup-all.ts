@@ -148,7 +148,7 @@ class ClusterBackup {
       this.stale.add(stream);
       return { stream, error: toFlotillaError(error) };
     } finally {
-      // A failed copy may still have left a valid, shorter backup.
+      // Read the manifest after a failure too, because the copy may have left a valid, shorter backup.
       const manifest = (await BackupFolder.open(directory).catch(ignoreFailure))?.manifest;
       if (manifest !== undefined) this.hold(folder, manifest.clusterId);
     }

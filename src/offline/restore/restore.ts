@@ -133,7 +133,8 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
     const folder = { path, identity: { ...newIdentity(actor), format: NEWEST_GUARD_FORMAT, clusterId }, disk };
     const written = await fill(folder, plan, options).finally(() => lock.release());
     const report = concludeRestore(plan, written);
-    // This comes first, so that a failure leaves no node. Restores ignore a successor that has never uploaded.
+    // Register the successor first, so that a failure leaves no node. Restores ignore a successor that has
+    // never uploaded.
     if (isSuccessor) await plan.history?.replaceWith(clusterId);
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);

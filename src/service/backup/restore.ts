@@ -80,7 +80,7 @@ export class RestoreUseCases {
       if (whole === undefined) throw invalidArgument('end: is missing');
       await this.finish(caller, whole);
     } catch (error) {
-      // The sender may have disconnected while its last part is still being stored.
+      // Wait for the last part, because the sender may have disconnected while it is still being stored.
       await taking.catch(ignoreFailure);
       if (restoring !== undefined) await this.giveUp(caller, restoring);
       throw error;
