@@ -117,12 +117,15 @@ export class ImportAdmission {
     if (known?.revision === position.revision) return { kind: 'known', place: known.last };
     if ((known?.revision ?? '') !== expectedRevision) return refuse(importConflict(name));
     if (known !== undefined) return undefined;
+    const { scope } = position;
+    const inScope = imports.filter((each) => each.scope === scope).length;
+    const scopeRoom = scope === undefined ? LIMITS.imports : LIMITS.importsPerScope - inScope;
+    // Any unapplied step may create an import, so the exact count matters only near a limit.
+    if (this.unapplied.size < Math.min(LIMITS.imports - imports.length, scopeRoom)) return undefined;
     if (this.lastCreation !== undefined && this.lastCreation > appliedIndex)
       return { kind: 'wait', index: this.lastCreation };
-    const { scope } = position;
     if (imports.length >= LIMITS.imports) return refuse(tooMany(`the stream has ${LIMITS.imports}`));
-    if (scope !== undefined && imports.filter((each) => each.scope === scope).length >= LIMITS.importsPerScope)
-      return refuse(tooMany(`the caller's namespaces have ${LIMITS.importsPerScope}`));
+    if (scopeRoom <= 0) return refuse(tooMany(`the caller's namespaces have ${LIMITS.importsPerScope}`));
     return undefined;
   }
 
