@@ -182,6 +182,13 @@ export class EventKind {
 
   /** Like {@link describe} on a copy. Encodes the data after validating it in the form in which readers will see it. */
   encode(input: Input, field: string): EventInput {
+    const { text, parameters } = this.template;
+    // The result of event() has a type, and its parameters can have any value.
+    if (input.namespace === text && parameters.length > 0 && input.type === undefined && !this.isBare)
+      warnOnce(
+        'FLOTILLA_LITERAL_PATTERN',
+        `the namespace ${text} is a template, and is stored with its braces; call event() to fill in its parameters`,
+      );
     const { data, output, metadata } = this.versioned(input, field);
     let tags: string[] | undefined;
     if (this.tags !== undefined) {
