@@ -36,7 +36,8 @@ for (const migrates of [false, true])
       if (typeof email === 'string') seen.add(email);
       return { email };
     });
-    await isTaken('user0').change(() => []);
+    // The third use leaves its check to close().
+    for (const email of addresses(3)) await isTaken(email).change(() => []);
     await store.close();
     assert.equal(seen.size, 2 * LIMITS.tagValueSamples);
   });
