@@ -47,8 +47,11 @@ export const LIMITS = {
   appendQueries: 16,
   /** Total attempts to check an append if the log or the stream's requirements change during the check. */
   appendTries: 32,
-  /** How long the leader may delay the commands on an aggregate for one that keeps losing to them. */
-  commandTurnMs: 2000,
+  /**
+   * How long the leader may delay the commands on an aggregate for one that keeps losing to them. It is below
+   * `appendDelayMs`, after which a node would take the delay for overload and throttle all streams.
+   */
+  commandTurnMs: 1800,
   /** The combined size of an event's type, contentType and metadata. */
   attributeBytes: 8 * KiB,
   /** The default of --max-event-bytes, which limits the data of one event. */

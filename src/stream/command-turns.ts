@@ -7,6 +7,7 @@ import type { Clock } from '../raft-group/index.js';
 export interface CommandAppend {
   readonly conditions: readonly AppendCondition[];
   readonly events: readonly LastEvent[];
+  readonly bytes: number;
 }
 
 interface Turn {
@@ -25,6 +26,8 @@ export interface CommandTurnsOptions {
 
 /** Each command is matched against every turn, so larger commands neither get a turn nor wait for one. */
 const MATCHING = { turns: 32, steps: 32, characters: 2048 };
+/** Delayed commands occupy the node's append window, which all streams share. Further ones do not wait. */
+const DELAYED = { bytes: 512 * 1024, overheadBytes: 2048 };
 
 /**
  * Gives a slow command the time for one attempt, by delaying its rivals. Only the leader can do this, because a client
@@ -33,6 +36,7 @@ const MATCHING = { turns: 32, steps: 32, characters: 2048 };
 export class CommandTurns {
   private readonly options: CommandTurnsOptions;
   private readonly turns = new Map<number, Turn>();
+  private delayedBytes = 0;
 
   constructor(options: CommandTurnsOptions) {
     this.options = options;
@@ -40,16 +44,17 @@ export class CommandTurns {
 
   /** Whether an append must use {@link run}. Only commands report an erasure generation, and they are unordered. */
   concern([first]: readonly AppendCondition[]): boolean {
-    return first?.terms.erasureGeneration !== undefined && (this.turns.size > 0 || first.terms.turn !== undefined);
+    if (first?.terms.erasureGeneration === undefined || first.terms.turn === undefined) return false;
+    return this.turns.size > 0 || first.terms.turn.durationMs > 0;
   }
 
   /** Calls `append` after the turns of the command's rivals. If it then loses, reserves the turn that it asks for. */
   async run<Result>(command: CommandAppend, append: () => Promise<Result>): Promise<Result> {
-    if (!isSmall(command)) return await append();
     const request = command.conditions[0]?.terms.turn;
+    if (request === undefined || !isSmall(command)) return await append();
     // Turns that start later do not count, which limits the delay to that of one turn.
-    for (const [id, turn] of this.rivalsOf(command, request?.commandId)) await this.untilOver(id, turn);
-    if (request === undefined) return await append();
+    const rivals = this.rivalsOf(command, request.commandId);
+    if (rivals.length > 0) await this.delay(command, rivals, request.patienceMs);
     let isReserved = false;
     try {
       return await append();
@@ -86,7 +91,7 @@ export class CommandTurns {
   }
 
   /** The conflict must be mutual, so that a caller can delay only commands that its own events would make fail. */
-  private rivalsOf(command: CommandAppend, ownId: number | undefined): [number, Turn][] {
+  private rivalsOf(command: CommandAppend, ownId: number): [number, Turn][] {
     const nowMs = this.options.clock.nowMs();
     for (const [id, { endMs }] of this.turns) if (endMs <= nowMs) this.end(id);
     return [...this.turns].filter(
@@ -94,10 +99,16 @@ export class CommandTurns {
     );
   }
 
-  private async untilOver(id: number, turn: Turn): Promise<void> {
+  private async delay(command: CommandAppend, rivals: readonly [number, Turn][], patienceMs: number): Promise<void> {
     const { clock } = this.options;
-    while (this.turns.get(id) === turn && clock.nowMs() < turn.endMs)
-      await withTimeout(Math.ceil(turn.endMs - clock.nowMs()), turn.used, clock);
+    const bytes = command.bytes + DELAYED.overheadBytes;
+    if (this.delayedBytes + bytes > DELAYED.bytes) return;
+    const deadlineMs = clock.nowMs() + patienceMs;
+    const leftMs = ({ endMs }: Turn): number => Math.ceil(Math.min(endMs, deadlineMs) - clock.nowMs());
+    this.delayedBytes += bytes;
+    for (const [id, turn] of rivals)
+      while (this.turns.get(id) === turn && leftMs(turn) > 0) await withTimeout(leftMs(turn), turn.used, clock);
+    this.delayedBytes -= bytes;
   }
 
   private end(id: number): void {

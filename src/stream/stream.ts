@@ -343,7 +343,8 @@ export class Stream {
     if (conditions === undefined || !this.turns.concern(conditions) || this.group.role !== 'leader')
       return this.checkAndPropose(actor, batch, propose);
     const events = this.conditions.lastEventsSync(body) ?? [];
-    return this.turns.run({ conditions, events }, () => this.checkAndPropose(actor, batch, propose));
+    const bytes = body.body.byteLength;
+    return this.turns.run({ conditions, events, bytes }, () => this.checkAndPropose(actor, batch, propose));
   }
 
   private async checkAndPropose(

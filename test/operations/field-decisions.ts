@@ -42,7 +42,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
     position: 'after erasure_generation retained_from',
     shared: 'turn',
   },
-  CommandTurn: { shared: 'command_id duration_ms' },
+  CommandTurn: { shared: 'command_id duration_ms patience_ms' },
   OpenProducerRequest: { target: 'stream', shared: 'name' },
   FindReceiptRequest: { target: 'stream', checked: 'idempotency_key' },
   ReadRequest: {

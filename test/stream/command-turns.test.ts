@@ -6,10 +6,10 @@ import { compileConditions } from '../../src/event/index.js';
 import { CommandTurns } from '../../src/stream/command-turns.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 
-function commandOf(reads: string, writes: string, id?: number, durationMs = 300) {
-  const turn = id === undefined ? undefined : { commandId: id, durationMs };
+function commandOf(reads: string, writes: string, id = 0, durationMs = id && 300, patienceMs = 2 ** 31) {
+  const turn = { commandId: id, durationMs, patienceMs };
   const conditions = compileConditions([{ globs: [reads], erasureGeneration: 1, turn }]);
-  return { conditions, events: [{ namespace: writes, type: '', position: 0 }] };
+  return { conditions, bytes: 2048, events: [{ namespace: writes, type: '', position: 0 }] };
 }
 
 function fixture() {
@@ -17,6 +17,7 @@ function fixture() {
   const turns = new CommandTurns({ clock, whenReadable: async () => undefined });
   const conflict = () => Promise.reject(new FlotillaError('CONDITION_FAILED', 'changed'));
   return {
+    turns,
     /** Returns the reason of the rejection. */
     lose: (...terms: Parameters<typeof commandOf>) =>
       turns.run(commandOf(...terms), conflict).catch(({ reason }) => reason),
@@ -62,8 +63,30 @@ test('an unused turn expires, and neither its duration nor renewals exceed the l
   assert.deepEqual(await delays, [300, LIMITS.commandTurnMs, LIMITS.commandTurnMs - 200]);
 });
 
+test('a rival waits only as long as it allows, and not at all if its client predates turns', async () => {
+  const { turns, lose, win, pass } = fixture();
+  await lose('/a', '/a', 1);
+  assert.equal(turns.concern(compileConditions([{ globs: ['/a'], erasureGeneration: 1 }])), false);
+  const delays = Promise.all([0, 100, 1000].map((patienceMs) => win('/a', '/a', 0, 0, patienceMs)));
+  await nextTurn();
+  await pass(300);
+  assert.deepEqual(await delays, [0, 100, 300]);
+});
+
+test("delayed commands neither fill the node's append window nor count as overload", async () => {
+  const { lose, win, pass } = fixture();
+  for (const id of [1, 2]) {
+    await lose('/a', '/a', id, 2 ** 31);
+    const delays = Promise.all(Array.from({ length: 1000 }, () => win('/a', '/a')));
+    await nextTurn();
+    await pass(LIMITS.appendDelayMs);
+    assert.equal((await delays).filter(Boolean).length, 128);
+    assert.ok(Math.max(...(await delays)) < LIMITS.appendDelayMs);
+  }
+});
+
 test('a stream has a limited number of turns', async () => {
   const { lose } = fixture();
-  const reasons = await Promise.all(Array.from({ length: 40 }, (_, id) => lose(`/${id}`, `/${id}`, id)));
+  const reasons = await Promise.all(Array.from({ length: 40 }, (_, id) => lose(`/${id}`, `/${id}`, id + 1)));
   assert.equal(reasons.filter(Boolean).length, 32);
 });

@@ -68,7 +68,9 @@ const appendRequest: fc.Arbitrary<proto.AppendRequest> = fc.record({
       within: texts,
       erasureGeneration: fc.nat(),
       retainedFrom: fc.nat(),
-      turn: fc.option(fc.record({ commandId: fc.nat(), durationMs: fc.nat() }), { nil: undefined }),
+      turn: fc.option(fc.record({ commandId: fc.nat(), durationMs: fc.nat(), patienceMs: fc.nat() }), {
+        nil: undefined,
+      }),
       anyOf: fc.array(fc.record({ globs: texts, types: texts, tags: texts, subtrees: texts, templates: texts }), {
         maxLength: 2,
       }),

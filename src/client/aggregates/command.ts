@@ -231,6 +231,12 @@ export class Command<In> {
     throw new FlotillaError('CONDITION_FAILED', 'expectPosition: the aggregate has changed; nothing was appended');
   }
 
+  /** A signal can have any deadline, and a command with a position would fail if it let a rival go first. */
+  private get spareMs(): number {
+    if (this.options.signal !== undefined || this.options.expectPosition !== undefined) return 0;
+    return (this.delivery?.origin.dueMs ?? Number.POSITIVE_INFINITY) - performance.now();
+  }
+
   /** `own` are the events without the default metadata. */
   private append(
     inputs: readonly EventInput[],
@@ -238,7 +244,10 @@ export class Command<In> {
     events: readonly NewEvent[],
   ): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
-    const conditions = this.contender.reserving(this.loads.map(({ condition }) => condition));
+    const conditions = this.contender.withTurn(
+      this.loads.map(({ condition }) => condition),
+      this.spareMs,
+    );
     if (this.delivery === undefined) {
       const terms = ignoringDefaults({ conditions, idempotencyKey: idempotencyKey ?? '' }, own, this.defaults);
       return this.target.producer.appendChecked(events, terms, signal);

@@ -58,7 +58,7 @@ export class Contender {
   private readonly signal: AbortSignal | undefined;
   private readonly deadlineMs: number;
   private conflicts = 0;
-  private reservationId: number | undefined;
+  private reservationId = 0;
   private reservations = 0;
   private lastConflict: FlotillaError | undefined;
   private turn: { readonly queues: ReadonlyMap<string, Queue>; readonly end: () => void } | undefined;
@@ -84,16 +84,22 @@ export class Contender {
     return names.length === 0 ? undefined : this.takeTurn(names);
   }
 
-  /** Returns the conditions for the current attempt, with a request for a turn at the leader if one is due. */
-  reserving(conditions: ConditionTerms[]): ConditionTerms[] {
-    if (this.conflicts === 0) return conditions;
+  /**
+   * Adds to an attempt's conditions how long it can wait for the turns of others, and a request for its own turn if one
+   * is due. `spareMs` is the time until any deadline besides the client's timeout.
+   */
+  withTurn(conditions: ConditionTerms[], spareMs: number): ConditionTerms[] {
+    const elapsedMs = this.context.timeoutMs - this.remainingMs;
+    // A deadline that passes while the leader holds the append would leave its outcome unknown.
+    const budgetMs = Math.min(this.context.timeoutMs * BACKOFF_SHARE - elapsedMs, spareMs * BACKOFF_SHARE);
+    const patienceMs = budgetMs > 0 ? Math.floor(Math.min(budgetMs, LIMITS.commandTurnMs)) : 0;
     const attemptMs = performance.now() - this.attemptedMs;
-    const isDue = this.context.timeoutMs - this.remainingMs >= RESERVATION.afterMs && attemptMs < LIMITS.commandTurnMs;
-    if (!isDue) return conditions;
-    this.reservationId ??= Math.floor(Math.random() * 2 ** 32);
+    const isDue = this.conflicts > 0 && elapsedMs >= RESERVATION.afterMs && attemptMs < LIMITS.commandTurnMs;
+    if (isDue) this.reservationId ||= Math.ceil(Math.random() * 0xffff_ffff);
     // After the last turn, the id only identifies its holder.
-    const durationMs = this.reservations < RESERVATION.max ? Math.ceil(2 * attemptMs) + RESERVATION.slackMs : 0;
-    const turn = { commandId: this.reservationId, durationMs };
+    const mayReserve = isDue && this.reservations < RESERVATION.max;
+    const durationMs = mayReserve ? Math.ceil(2 * attemptMs) + RESERVATION.slackMs : 0;
+    const turn = { commandId: this.reservationId, durationMs, patienceMs };
     return conditions.map((terms, at) => (at === 0 ? { turn, ...terms } : terms));
   }
 

@@ -35,6 +35,8 @@ export type Nack =
 export interface DeliveryActions {
   readonly stream: string;
   readonly signal: AbortSignal;
+  /** @internal When the lease times out, by `performance.now()`. */
+  readonly dueMs: number;
   acknowledge(): Promise<void>;
   refuse(refusal: Nack): Promise<void>;
   extend(): Promise<void>;
@@ -146,8 +148,14 @@ export class Delivery<Out = Event, In = EventInput> {
   }
 
   /** @internal */
-  get origin(): { readonly stream: string; readonly eventId: string; readonly defaults: Metadata | undefined } {
-    return { stream: this.actions.stream, eventId: this.source.id, defaults: this.form.defaults };
+  get origin(): {
+    readonly stream: string;
+    readonly eventId: string;
+    readonly defaults: Metadata | undefined;
+    readonly dueMs: number;
+  } {
+    const { stream, dueMs } = this.actions;
+    return { stream, dueMs, eventId: this.source.id, defaults: this.form.defaults };
   }
 
   private async settle<Result>(

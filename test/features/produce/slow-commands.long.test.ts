@@ -48,3 +48,41 @@ for (const { name, decideMs, loops, loopMs = 5, scope = '/counter', isJob = fals
       let count = 0;
       for await (const event of client.read({ glob: '/counter' })) assert.equal(event.text(), String(count++));
     }));
+
+const TICK = [{ namespace: '/counter' }];
+const countOf = (client: FlotillaClient) => client.aggregate('/counter', 0, (count) => count + 1);
+
+const HURRIED: Record<string, (connect: (timeoutMs?: number) => FlotillaClient) => Promise<unknown>> = {
+  'a short timeout': (connect) => countOf(connect(300)).change(() => TICK),
+  'a signal': (connect) => countOf(connect()).change(() => TICK, { signal: AbortSignal.timeout(300) }),
+  async 'an expected position'(connect) {
+    const counter = countOf(connect());
+    await counter.change(() => TICK, { expectPosition: (await counter.load()).position });
+  },
+  async 'a short lease'(connect) {
+    const client = connect();
+    for await (const delivery of client.group('jobs', { glob: '/counter', ackTimeoutMs: 1000 }))
+      return await countOf(client).change(() => sleep(700, TICK), { delivery });
+  },
+};
+
+for (const [name, hurry] of Object.entries(HURRIED))
+  test(`a command with ${name} succeeds during the turn of another`, (context) =>
+    inSimulatedTime(1, async () => {
+      // The original uses real time.
+      context.mock.method(AbortSignal, 'timeout', (ms: number) => {
+        const controller = new AbortController();
+        setTimeout(() => controller.abort(), ms);
+        return controller.signal;
+      });
+      await using cluster = await startTestCluster({ nodes: 1 });
+      let hurried: Promise<unknown> | undefined;
+      await countOf(cluster.connect()).change(async (count) => {
+        // The second loss reserves the turn.
+        if (count < 2) await cluster.client.append(TICK);
+        else hurried ??= hurry((timeoutMs) => cluster.connect({ timeoutMs })).then(() => 'appended', String);
+        return await sleep(900, TICK);
+      });
+      assert.equal(await hurried, 'appended');
+      assert.equal(await countOf(cluster.client).read(), 4);
+    }));

@@ -88,6 +88,7 @@ export interface AppendCondition {
 export interface CommandTurn {
   commandId: number;
   durationMs: number;
+  patienceMs: number;
 }
 
 export interface Receipt {
@@ -1032,7 +1033,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
 };
 
 function createBaseCommandTurn(): CommandTurn {
-  return { commandId: 0, durationMs: 0 };
+  return { commandId: 0, durationMs: 0, patienceMs: 0 };
 }
 
 export const CommandTurn: MessageFns<CommandTurn> = {
@@ -1042,6 +1043,9 @@ export const CommandTurn: MessageFns<CommandTurn> = {
     }
     if (message.durationMs !== 0) {
       writer.uint32(16).uint32(message.durationMs);
+    }
+    if (message.patienceMs !== 0) {
+      writer.uint32(24).uint32(message.patienceMs);
     }
     return writer;
   },
@@ -1073,6 +1077,14 @@ export const CommandTurn: MessageFns<CommandTurn> = {
             }
 
             message.durationMs = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.patienceMs = reader.uint32();
             continue;
           }
         }
