@@ -334,7 +334,8 @@ test(
     await assert.rejects(two.verifyImport('one', sourceOf([])), { code: 'NOT_FOUND' });
     await assert.rejects(two.deleteImport('one'), DENIED);
     assert.deepEqual([await two.imports(), (await client.imports()).length], [[], 1]);
-    const runs = upTo(LIMITS.importsPerScope + 1).map((at) => two.import(`two-${at}`, sourceOf([2])));
+    await Promise.all(upTo(LIMITS.importsPerScope - 1).map((at) => two.import(`two-${at}`, sourceOf([2]))));
+    const runs = ['left', 'right'].map((name) => two.import(name, sourceOf([2])));
     const failures = (await Promise.allSettled(runs)).flatMap((run) => ('reason' in run ? run.reason.code : []));
     assert.deepEqual(failures, ['LIMIT_REACHED']);
   }),
