@@ -76,7 +76,7 @@ export async function randomDeliveries(
     });
   const limitRate = (max: number): Promise<void> =>
     group.stream.consumers.update('a', ({ settings: { rateLimit: _, ...settings } }) => ({
-      settings: max === 0 ? settings : { ...settings, rateLimit: { max, perMs: 100 } },
+      settings: max === 0 ? settings : { ...settings, rateLimit: { max, perMs: max === 1 ? 100 : 1100 } },
     }));
   const erase = (): Promise<unknown> => {
     const selector = compileErasureSelector({ filter: { globs: [pick(NAMESPACES)] } });
@@ -124,6 +124,8 @@ export async function randomDeliveries(
   await cluster.advance(2000 + LIMITS.leaseGraceMs);
   const last = await group.join();
   if (hasLimits) await group.finish(group.unpark(true));
-  for (let round = 0; round < 5; round++) await group.work(last);
+  // Longer than the period of a rate limit.
+  const idleMs = 1200;
+  for (let round = 0; round < 5; round++) await group.work(last, undefined, undefined, idleMs);
   return group;
 }

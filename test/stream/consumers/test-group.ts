@@ -105,10 +105,15 @@ export class TestGroup {
   }
 
   /** Acknowledges events until none arrive, and returns their counters. Stuck ones are retried after `retryMs`. */
-  async work(member: TestConsumer, isStuck = (_: Delivery): boolean => false, retryMs = 600_000): Promise<number[]> {
+  async work(
+    member: TestConsumer,
+    isStuck = (_: Delivery): boolean => false,
+    retryMs = 600_000,
+    idleMs = 500,
+  ): Promise<number[]> {
     const counters: number[] = [];
     for (;;) {
-      if (member.inbox.length === 0) await this.cluster.advance(500);
+      for (let ms = 0; ms < idleMs && member.inbox.length === 0; ms += 500) await this.cluster.advance(500);
       const deliveries = member.inbox.splice(0);
       if (deliveries.length === 0) return counters;
       const done = deliveries.filter((each) => !isStuck(each));
