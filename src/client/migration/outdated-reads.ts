@@ -11,7 +11,8 @@ import { definitionsByGlob } from './recorded-definitions.js';
  * the same range of ids return more events, so repeating that read detects it.
  */
 export class OutdatedReads implements TagReads {
-  private readonly context: ClientContext;
+  /** Hidden from `JSON.stringify(client)`, because the context refers back to this object. */
+  readonly #context: ClientContext;
   /** The latest read of each tag that the client has recently selected by. */
   private readonly latest = new Map<string, TagRead>();
   private readonly unchecked = new Set<TagRead>();
@@ -19,7 +20,7 @@ export class OutdatedReads implements TagReads {
   private checking: Promise<void> | undefined;
 
   constructor(context: ClientContext) {
-    this.context = context;
+    this.#context = context;
   }
 
   remember(terms: unknown, read: TagRead): void {
@@ -61,12 +62,12 @@ export class OutdatedReads implements TagReads {
     const reads = [...this.unchecked];
     this.unchecked.clear();
     try {
-      const now = new EventRead(this.context, { backwards: true, limit: 1, consistency: 'confirmed' });
-      await readEach(this.context, now, () => true);
+      const now = new EventRead(this.#context, { backwards: true, limit: 1, consistency: 'confirmed' });
+      await readEach(this.#context, now, () => true);
       // Only reads of an earlier generation can have missed an added tag. An erasure starts a generation too.
       const older = reads.filter(({ erasureGeneration }) => erasureGeneration !== now.erasureGeneration);
       if (older.length === 0) return;
-      const definitions = [...(await definitionsByGlob(this.context)).values()];
+      const definitions = [...(await definitionsByGlob(this.#context)).values()];
       const hasAddedTags = definitions.some(({ tags }) => tags.some(({ addedThrough }) => addedThrough !== ''));
       for (const read of older) {
         if (hasAddedTags) await this.repeat(read);
@@ -78,7 +79,7 @@ export class OutdatedReads implements TagReads {
   }
 
   private async repeat({ initialRequest, endId, count }: TagRead): Promise<void> {
-    const { context } = this;
+    const context = this.#context;
     const endAt = initialRequest.endAt || (initialRequest.endBefore === '' ? endId : '');
     const again = new EventRead(context, {}, { ...initialRequest, endAt });
     let found = 0;
