@@ -22,8 +22,8 @@ export const ALWAYS = [
   'test/house/sets.',
 ];
 
-/** The total duration of a share of files. Three files run at a time, so a share takes about three minutes. */
-export const SHARE_SECONDS = 540;
+/** The total duration of a share of files. Three files run at a time, so a share takes about two minutes. */
+export const SHARE_SECONDS = 360;
 
 /**
  * Returns the standard tests, those in `ALWAYS`, one share of the long tests that relate to `changedPaths`, and one
