@@ -160,6 +160,7 @@ exports:
         postponed: Gauge,
         redelivered: Counter,
         skipped: Counter,
+        stalled: Gauge,
         throttled: Gauge,
         uncounted: Gauge
       }
@@ -602,6 +603,7 @@ exports:
                 postponed: Gauge,
                 redelivered: Counter,
                 skipped: Counter,
+                stalled: Gauge,
                 throttled: Gauge,
                 uncounted: Gauge
               },
@@ -1078,6 +1080,7 @@ exports:
                 postponed: Gauge,
                 redelivered: Counter,
                 skipped: Counter,
+                stalled: Gauge,
                 throttled: Gauge,
                 uncounted: Gauge
               },
