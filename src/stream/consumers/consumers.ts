@@ -117,8 +117,13 @@ export class Consumers {
   async removing(firstKept: number, remove: () => Promise<unknown>): Promise<void> {
     const { group, clock } = this.options;
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
+    const all = (): readonly ConsumerGroup[] => group.state.machine.groups.all();
+    // The removal drops expired replays from the state, so their consumer groups must be found before it.
+    const replaying = new Set(
+      all().flatMap(({ name, replays }) => (replays.some(([at]) => at < firstKept) ? name : [])),
+    );
     const lagging = (): ConsumerGroup[] =>
-      group.state.machine.groups.all().filter(({ position, deferred }) => position < firstKept - 1 || deferred);
+      all().filter(({ name, position, deferred }) => position < firstKept - 1 || deferred || replaying.has(name));
     for (const state of lagging())
       await this.localOf(state)
         .skipsOf(state)

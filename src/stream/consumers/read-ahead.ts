@@ -376,7 +376,7 @@ export class GroupReadAhead {
     const { firstCounter } = firstOf(log.group);
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
-    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
+    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key), this.replays.seen);
     // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
     // it again.
     if (this.feed.through < firstCounter - 1) {

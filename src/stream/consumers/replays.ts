@@ -17,7 +17,7 @@ export class Replays {
   private readonly log: ScannedLog;
   private readonly name: string;
   /** The counter ranges that have been scanned. */
-  private seen: readonly CounterRange[] = [];
+  seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
   /**
    * The ends of replay ranges whose last parked copies were erased. They must be settled separately, because no

@@ -92,6 +92,34 @@ test('the retention of a replayed job starts when it was parked', async (context
   assert.deepEqual([(await group.info()).acknowledged, warnings], [1, []]);
 });
 
+for (const leader of ['has loaded them', 'has not loaded them', 'has restarted'])
+  test(`replayed jobs that expire count once if the leader ${leader}`, async (context) => {
+    captureCodedWarnings(context);
+    await using cluster = await startTestCluster();
+    const { client } = cluster;
+    const group = client.group('g');
+    await client.setStream({ maxAgeMs: DAY_MS });
+    const stop = new AbortController();
+    const worker = group.run((job) => job.park('later'), { signal: stop.signal });
+    for (const count of [3, 2]) {
+      await client.append(jobs(count));
+      await cluster.advanceTime(10 * HOUR_MS);
+    }
+    stop.abort();
+    await worker;
+    await group.dropParked({ glob: '/jobs/1' });
+    await group.replayParked();
+    if (leader === 'has loaded them') work(group, postponing(7 * DAY_MS));
+    if (leader === 'has restarted') await cluster.restart(1);
+    for (const expected of [2, 3, 3]) {
+      await cluster.advanceTime(10 * HOUR_MS);
+      const { skipped, backlog } = await group.info();
+      assert.deepEqual([skipped, backlog], [expected, 3 - expected]);
+    }
+    await cluster.restart(1);
+    assert.match(await findingsOf(cluster), /has lost 3 events to retention/);
+  });
+
 test('a postponed job is not a stall, but jobs that wait behind it for days are', async () => {
   await using cluster = await startTestCluster();
   work(cluster.client.group('g'), postponing(DAY_MS));
