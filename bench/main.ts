@@ -1,5 +1,6 @@
 /** `npm run bench -- [NAME] [OPTION...]` runs a benchmark on local nodes. See docs/reference/benchmarks.md. */
 import { constants } from 'node:os';
+import { print } from './harness/figures.js';
 import { type Benchmark, UsageError } from './harness/options.js';
 
 /** Loaded on demand, so that the libraries of one benchmark do not enlarge the heap of another. */
@@ -37,8 +38,10 @@ async function main(args: string[]): Promise<void> {
   const load = BENCHMARKS.get(name);
   if (load === undefined) throw new UsageError(`unknown benchmark "${name}"; use ${[...BENCHMARKS.keys()].join(', ')}`);
   const { summary, help, run } = (await load()).benchmark;
-  if (args.includes('--help')) console.log(`Usage: npm run bench -- ${name} [OPTION...]\n\n${summary}\n\n${help}`);
-  else await run(args);
+  if (args.includes('--help'))
+    return console.log(`Usage: npm run bench -- ${name} [OPTION...]\n\n${summary}\n\n${help}`);
+  print({ benchmark: name, nodeVersion: process.versions.node });
+  await run(args);
 }
 
 for (const name of ['BENCH_PAYLOAD', 'BENCH_SECONDS'])

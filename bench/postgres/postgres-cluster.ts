@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { ScratchKey } from '../harness/cluster-key.js';
 import { cpuTimeWithChildrenUs } from '../harness/cpu-time.js';
 
 const REPLICAS = ['primary', 'standby1', 'standby2'] as const;
@@ -13,6 +14,11 @@ unix_socket_directories = ''
 shared_buffers = 256MB
 max_connections = 200
 synchronous_standby_names = 'ANY 1 (standby1, standby2)'
+`;
+
+const TLS_ONLY = `
+hostssl all all 127.0.0.1/32 trust
+hostssl replication all 127.0.0.1/32 trust
 `;
 
 /** A primary and two streaming standbys on consecutive ports, in a temporary directory. */
@@ -41,12 +47,14 @@ export class PostgresCluster {
       .trim();
   }
 
-  create(): void {
+  /** With `key`, clients and standbys must use TLS. */
+  create(key?: ScratchKey): void {
     const [primary, ...standbys] = REPLICAS;
     this.run('initdb', `--pgdata=${primary}`, '--auth=trust', '--username=postgres', '--locale=C');
     appendFileSync(join(this.directory, primary, 'postgresql.conf'), SETTINGS);
+    const tls = key === undefined ? '' : this.requireTls(join(this.directory, primary), key);
     this.start([primary]);
-    const source = `--dbname=host=127.0.0.1 port=${this.port} user=postgres`;
+    const source = `--dbname=host=127.0.0.1 port=${this.port} user=postgres ${tls}`;
     for (const name of standbys)
       this.run('pg_basebackup', source, `--pgdata=${name}`, '--write-recovery-conf', '--checkpoint=fast');
     this.start(standbys);
@@ -73,6 +81,22 @@ export class PostgresCluster {
     process.off('exit', this.onExit);
     this.stop('immediate');
     rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  /** Returns the connection parameters with which a standby verifies the server. */
+  private requireTls(data: string, { ca, identity }: ScratchKey): string {
+    const files = {
+      'ca.crt': ca,
+      'server.crt': identity.certificate,
+      'server.key': identity.key,
+      'pg_hba.conf': TLS_ONLY,
+    };
+    for (const [name, text] of Object.entries(files)) {
+      writeFileSync(join(data, name), text, { mode: 0o600 });
+      if (this.owner !== undefined) chownSync(join(data, name), this.owner.uid, this.owner.gid);
+    }
+    appendFileSync(join(data, 'postgresql.conf'), 'ssl = on\n');
+    return `sslmode=verify-full sslrootcert='${join(data, 'ca.crt')}'`;
   }
 
   private run(program: string, ...args: string[]): string {

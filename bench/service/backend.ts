@@ -11,6 +11,8 @@ export interface Address {
   /** The servers to connect to, as `host:port`. */
   readonly hosts: readonly string[];
   readonly checkout: string;
+  /** Set if the servers require TLS. Only Flotilla has an API key. */
+  readonly credentials?: { readonly ca: string; readonly apiKey?: string } | undefined;
 }
 
 export interface Deposit {
@@ -52,6 +54,8 @@ export function accountAt(number: number): string {
 }
 
 /** About 128 bytes as JSON. */
-export function deposit(): Deposit & Readonly<Record<string, unknown>> {
-  return { at: nowMs(), amount: 1, currency: 'EUR', channel: 'web', reference: token(), user: token() + token() };
+export function deposit(
+  user = token() + token(),
+): Deposit & Readonly<Record<'currency' | 'channel' | 'reference' | 'user', string>> {
+  return { at: nowMs(), amount: 1, currency: 'EUR', channel: 'web', reference: token(), user };
 }

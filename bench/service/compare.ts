@@ -5,12 +5,14 @@
  * The loads are:
  * - load: reads an aggregate of about 20 events
  * - command: loads one and appends to it conditionally
+ * - recommended: a typed command with a tag and an idempotency key, over TLS
  * - job: enqueues a job; its latency ends when a handler starts
  * - application: commands, while five projections and five consumer groups handle every event
  *
  * It prints one JSON line per measurement, and a table after each part.
  */
 import { SECOND_PORT_OFFSET, startCluster } from '../harness/cluster.js';
+import { scratchKey } from '../harness/cluster-key.js';
 import { median, print, quantile, rounded } from '../harness/figures.js';
 import { times } from '../harness/load.js';
 import {
@@ -23,27 +25,29 @@ import {
   seconds,
   UsageError,
 } from '../harness/options.js';
-import { PostgresCluster } from '../postgres/postgres-cluster.js';
 import { type Figures, postgresBin, printRatios, type Round, SIDES, type Side } from '../postgres/sides.js';
 import { COUNTED, Counter } from './counter.js';
 import { Deployment, LOADS, type Load, type Rate } from './deployment.js';
+import { type Servers, startFlotilla, startPostgres } from './servers.js';
 
 const OPTIONS = {
   parts: choices("the speed of the stores, and Flotilla's work per request", ['speed', 'counts']),
   loads: choices('what to measure', LOADS),
   only: choice('measure one store', SIDES),
-  rounds: count('runs of the speed part on each store', 3),
+  rounds: count('runs of the speed part on each store', 1),
   rates: counts('requests per second, before an unpaced measurement; counts use the lowest', [20, 100]),
   aggregates: count('aggregates of 20 events in the log', 10_000),
   seconds: seconds('the duration of a measurement; counts take twice as long', 5),
-  warmUp: seconds('seconds of warm-up before each load', 8),
+  warmUp: seconds('seconds of full load before the cold measurements and the counts', 8),
+  warmAfter: seconds('total seconds of full load before the warm measurements', 45),
   pause: seconds("seconds for Flotilla's index to merge after the import", 15),
 };
 type ServiceSettings = Settings<typeof OPTIONS>;
 
-interface Servers extends AsyncDisposable {
-  readonly hosts: readonly string[];
-  cpuTimeUs(): number;
+interface Trial {
+  readonly round: number;
+  readonly store: Side;
+  readonly load: Load;
 }
 
 interface Speed extends Readonly<Record<'perSecond' | 'p50Ms' | 'p99Ms' | 'serverCpuUs' | 'clientCpuUs', number>> {
@@ -56,44 +60,46 @@ export const benchmark = defineBenchmark('A service of four processes, on Flotil
 async function run(given: ServiceSettings): Promise<void> {
   const settings = { ...given, loads: LOADS.filter((load) => given.loads.includes(load)) };
   const { parts, only } = settings;
-  if (only === 'postgres' && !parts.includes('speed')) throw new UsageError('--parts: only Flotilla has counts');
+  // The counter reads metrics without TLS.
+  const counted = only === 'postgres' ? [] : settings.loads.filter((load) => load !== 'recommended');
+  if (counted.length === 0 && !parts.includes('speed'))
+    throw new UsageError('--parts: only Flotilla has counts, and not for the load "recommended"');
   if (parts.includes('speed')) await compareSpeed(settings);
-  if (parts.includes('counts') && only !== 'postgres') await countWork(settings);
+  if (parts.includes('counts') && counted.length > 0) await countWork({ ...settings, loads: counted });
 }
 
 async function compareSpeed(settings: ServiceSettings): Promise<void> {
-  const { checkout, only, loads, rates } = settings;
-  const sides = SIDES.filter((side) => side === (only ?? side));
+  const sides = SIDES.filter((side) => side === (settings.only ?? side));
   const bin = postgresBin(sides);
-  const start = async (side: Side): Promise<Servers> =>
-    side === 'flotilla' ? await startCluster(settings) : startPostgres(bin, settings.port + SECOND_PORT_OFFSET);
   const rounds = times(settings.rounds, (): Round => ({ flotilla: {}, postgres: {} }));
-  for (const [at, round] of rounds.entries()) {
-    for (const side of sides) {
-      await using servers = await start(side);
-      await using service = await Deployment.start({ side, checkout, hosts: servers.hosts }, settings);
-      for (const load of loads) {
-        await service.prepare(load, settings.warmUp);
-        for (const rate of [...rates, 'unpaced'] as const) {
-          const speed = await speedOf(servers, service, [load, rate, settings.seconds]);
-          print({ round: at + 1, store: side, load, rate, ...speed });
-          Object.assign(round[side], figuresOf(load, rate, speed));
-        }
-      }
-    }
-  }
+  for (const [at, round] of rounds.entries())
+    for (const load of settings.loads)
+      for (const store of sides)
+        Object.assign(round[store], await measure({ round: at + 1, store, load }, bin, settings));
   printRatios(rounds);
 }
 
-function startPostgres(bin: string, port: number): Servers {
-  const cluster = new PostgresCluster(bin, port);
-  cluster.create();
-  print({ version: cluster.version });
-  return {
-    hosts: [`127.0.0.1:${port}`],
-    cpuTimeUs: () => cluster.cpuTimeUs(),
-    [Symbol.asyncDispose]: async () => cluster.remove(),
-  };
+/** Starts new servers and instances, because an earlier load would have warmed them up. */
+async function measure(trial: Trial, bin: string, settings: ServiceSettings): Promise<Figures> {
+  const { store: side, load } = trial;
+  const { checkout, port, rates } = settings;
+  const isTyped = load === 'recommended';
+  const key = isTyped ? scratchKey() : undefined;
+  await using servers =
+    side === 'flotilla' ? await startFlotilla(settings, key) : startPostgres(bin, port + SECOND_PORT_OFFSET, key);
+  const { hosts, credentials } = servers;
+  await using service = await Deployment.start({ side, checkout, hosts, credentials }, { ...settings, isTyped });
+  await service.prepare(load, settings.warmUp);
+  const figures: Figures = {};
+  for (const phase of ['cold', 'warm']) {
+    if (phase === 'warm') await service.warmUpTo(load, settings.warmAfter);
+    for (const rate of [...rates, 'unpaced'] as const) {
+      const speed = await speedOf(servers, service, [load, rate, settings.seconds]);
+      print({ ...trial, phase, rate, ...speed });
+      Object.assign(figures, figuresOf(`${phase} ${load}`, rate, speed));
+    }
+  }
+  return figures;
 }
 
 async function speedOf(servers: Servers, service: Deployment, work: Parameters<Deployment['drive']>): Promise<Speed> {
@@ -110,7 +116,7 @@ async function speedOf(servers: Servers, service: Deployment, work: Parameters<D
 }
 
 /** Latencies are comparable only at the same rate, and CPU time per request only if little of it is idle work. */
-function figuresOf(load: Load, rate: Rate, speed: Speed): Figures {
+function figuresOf(load: string, rate: Rate, speed: Speed): Figures {
   if (rate === 'unpaced')
     return {
       [`${load}: requests/s`]: speed.perSecond,

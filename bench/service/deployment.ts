@@ -7,8 +7,8 @@ import { cycle } from '../harness/payloads.js';
 import { type Address, SUBSCRIPTIONS } from './backend.js';
 import { Instance } from './instance.js';
 
-/** They run in this order, because the workers and projections of a load keep running after it. */
-export const LOADS = ['load', 'command', 'job', 'application'] as const;
+/** Loads that share a deployment run in this order, because workers and projections keep running after their load. */
+export const LOADS = ['load', 'command', 'recommended', 'job', 'application'] as const;
 export type Load = (typeof LOADS)[number];
 /** Requests per second over all instances, or two requests in flight in each. */
 export type Rate = number | 'unpaced';
@@ -16,8 +16,11 @@ export type Rate = number | 'unpaced';
 const INSTANCES = 4;
 const DRAIN_TIMEOUT_MS = 120_000;
 const DRAIN_POLL_MS = 50;
+/** Limits the backlog of handlers that are slower than the requests. */
+const WARM_UP_SLICE_SECONDS = 5;
 
-interface Sizes {
+interface Contents {
+  readonly isTyped?: boolean;
   readonly aggregates: number;
   /** Seconds to wait after the import. */
   readonly pause: number;
@@ -34,14 +37,19 @@ interface Samples {
 /** The instances of the service, each with its own client of one store. */
 export class Deployment implements AsyncDisposable {
   readonly instances: readonly Instance[];
+  private unpacedMs = 0;
 
   private constructor(instances: readonly Instance[]) {
     this.instances = instances;
   }
 
   /** Fills an empty store, and starts the instances. */
-  static async start(address: Address, { aggregates, pause }: Sizes, env = process.env): Promise<Deployment> {
-    const start = () => Instance.start({ address, aggregates }, env);
+  static async start(
+    address: Address,
+    { aggregates, pause, isTyped = false }: Contents,
+    env = process.env,
+  ): Promise<Deployment> {
+    const start = () => Instance.start({ address, aggregates, isTyped }, env);
     // A separate process imports, so that no instance starts with optimized code.
     await using importer = await start();
     await importer.ask('fill', pause);
@@ -58,9 +66,15 @@ export class Deployment implements AsyncDisposable {
     await this.drive(load, 'unpaced', warmUpSeconds);
   }
 
+  /** Continues until the deployment has been under full load for `totalSeconds`, including earlier measurements. */
+  async warmUpTo(load: Load, totalSeconds: number): Promise<void> {
+    while (this.unpacedMs < 1000 * totalSeconds)
+      await this.drive(load, 'unpaced', Math.min(WARM_UP_SLICE_SECONDS, totalSeconds - this.unpacedMs / 1000));
+  }
+
   /** Sends requests for `seconds`, then waits until all of their jobs and events are handled. */
   async drive(load: Load, rate: Rate, seconds: number): Promise<Samples> {
-    const request = load === 'application' ? 'command' : load;
+    const request = load === 'application' || load === 'recommended' ? 'command' : load;
     const send = (instance: Instance): Promise<number> =>
       rate === 'unpaced'
         ? instance.ask('sendUnpaced', request, seconds)
@@ -69,7 +83,9 @@ export class Deployment implements AsyncDisposable {
     const requests = sum(await this.onEach(send));
     const latenciesMs = await this.collect('latencies', requests);
     const delaysMs = load === 'application' ? await this.collect('delays', 2 * SUBSCRIPTIONS * requests) : [];
-    return { requests, elapsedMs: performance.now() - startMs, latenciesMs, delaysMs };
+    const elapsedMs = performance.now() - startMs;
+    if (rate === 'unpaced') this.unpacedMs += elapsedMs;
+    return { requests, elapsedMs, latenciesMs, delaysMs };
   }
 
   cpuTimeUs(): number {

@@ -1,19 +1,46 @@
+import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Event, FlotillaClient } from '../../src/client/index.js';
+import type { defineEvents, Event, FlotillaClient } from '../../src/client/index.js';
 import { type Address, type Backend, type Deposit, deposit, type Job, token } from './backend.js';
+import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.js';
+
+interface BuiltClient {
+  readonly FlotillaClient: typeof FlotillaClient;
+  readonly defineEvents: typeof defineEvents;
+}
 
 const require = createRequire(import.meta.url);
 const ACCOUNTS = '/accounts/**';
+const DEPOSITED = '/accounts/{id}/deposited';
 
 const add = (balance: number, event: Event): number => balance + (event.json() as Deposit).amount;
 const depositTo = (account: string) => ({ namespace: `${account}/deposited`, data: deposit() });
 
-export function connect({ checkout, hosts }: Address): Backend {
+export function connect({ checkout, hosts, credentials }: Address, isTyped: boolean): Backend {
   // The built client is what applications run.
-  const built: { FlotillaClient: typeof FlotillaClient } = require(join(checkout, 'dist/client.cjs'));
-  return backendOf(new built.FlotillaClient({ hosts }));
+  const built: BuiltClient = require(join(checkout, 'dist/client.cjs'));
+  const client = new built.FlotillaClient({ hosts, ...credentials });
+  return { ...backendOf(client), ...(isTyped && typedWrites(built, client)) };
+}
+
+function typedWrites(built: BuiltClient, client: FlotillaClient): Pick<Backend, 'fill' | 'command'> {
+  const events = built.defineEvents({
+    [DEPOSITED]: { data: DEPOSIT_SCHEMA, tags: ({ data }) => ({ user: data.user }) },
+  });
+  const balance = events.aggregate('/accounts/{id}', {
+    initial: () => 0,
+    evolve: { [DEPOSITED]: (total, { data }) => total + data.amount },
+  });
+  const bank = client.typed(events);
+  const paramsOf = (account: string) => ({ id: account.slice('/accounts/'.length) });
+  const deposited = (account: string) => events.event(DEPOSITED, paramsOf(account), typedDeposit());
+  return {
+    fill: (accounts) => bank.append(accounts.map(deposited)),
+    command: (account) =>
+      bank.aggregate(balance, paramsOf(account)).change(() => [deposited(account)], { idempotencyKey: randomUUID() }),
+  };
 }
 
 /** `signal` stops the workers and projections. If one fails, its rejection is unhandled and ends the process. */

@@ -7,6 +7,8 @@ import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, deposit, nowMs
 export interface InstanceOptions {
   readonly address: Address;
   readonly aggregates: number;
+  /** Whether events have a schema and a tag, and commands an idempotency key. */
+  readonly isTyped: boolean;
 }
 
 export type Steps = typeof steps;
@@ -20,9 +22,9 @@ const TIMER_SLACK_MS = 2;
 process.setSourceMapsEnabled(false);
 process.on('disconnect', () => process.exit());
 
-const { address, aggregates }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
+const { address, aggregates, isTyped }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
 const driver = address.side === 'flotilla' ? import('./flotilla-backend.js') : import('./postgres-backend.js');
-const backend = (await driver).connect(address);
+const backend = (await driver).connect(address, isTyped);
 /** The latencies of requests, and the delays from the creation of an event to each of its handlers. */
 const samplesMs: Record<'latencies' | 'delays', number[]> = { latencies: [], delays: [] };
 

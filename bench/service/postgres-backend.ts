@@ -1,8 +1,17 @@
 /** Stores events in a table and jobs in Graphile Worker. A trigger feeds each consumer group, and projections poll. */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Logger, run, runMigrations } from 'graphile-worker';
 import pg, { type Pool } from 'pg';
 import { type Address, type Backend, type Deposit, deposit } from './backend.js';
+import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.js';
+
+interface Row {
+  readonly data: Deposit;
+  readonly repeated?: boolean | null;
+}
+
+type Query = (name: keyof typeof STATEMENTS, ...values: unknown[]) => Promise<readonly Row[]>;
 
 const CONNECTIONS = 10;
 const WORKER_CONCURRENCY = 4;
@@ -19,6 +28,12 @@ const TABLE = `
     data json,
     UNIQUE (account, version)
   )`;
+
+/** One tag needs only a B-tree, not a GIN index on an array. Imported events have no key. */
+const TAG_AND_KEY = `
+  ALTER TABLE events ADD tag text, ADD idempotency_key uuid;
+  CREATE INDEX ON events (tag);
+  CREATE UNIQUE INDEX ON events (idempotency_key) WHERE idempotency_key IS NOT NULL`;
 
 /** Only projections need this column, so the other loads do not pay for its index. */
 const TRANSACTION_IDS = `
@@ -38,15 +53,27 @@ const STATEMENTS = {
   append: 'INSERT INTO events (account, data, version) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING position',
   load: 'SELECT position, account, version, type, at, data FROM events WHERE account = $1 ORDER BY version',
   enqueue: "SELECT id FROM graphile_worker.add_job('job', $1::json)",
+  fillWithTags: `
+    INSERT INTO events (account, data, tag, version) SELECT *, $4 FROM unnest($1::text[], $2::json[], $3::text[])`,
+  loadWithKey: `
+    SELECT position, account, version, type, at, data, tag, idempotency_key = $2 AS repeated
+    FROM events WHERE account = $1 ORDER BY version`,
+  appendWithKey: `
+    INSERT INTO events (account, data, tag, version, idempotency_key) VALUES ($1, $2, $3, $4, $5)
+    ON CONFLICT (account, version) DO NOTHING RETURNING position`,
 } as const;
 
 const depositText = (): string => JSON.stringify(deposit());
 
-export function connect({ hosts: [primary] }: Address): Backend {
-  const pool = new pg.Pool({ connectionString: `postgres://postgres@${primary}/postgres`, max: CONNECTIONS });
+export function connect({ hosts: [primary], credentials }: Address, isTyped: boolean): Backend {
+  const pool = new pg.Pool({
+    connectionString: `postgres://postgres@${primary}/postgres`,
+    max: CONNECTIONS,
+    ssl: credentials,
+  });
   const queue = { pgPool: pool, logger: new Logger(() => () => undefined), noHandleSignals: true };
-  const query = async (name: keyof typeof STATEMENTS, ...values: unknown[]) =>
-    (await pool.query<{ readonly data: Deposit }>({ name, text: STATEMENTS[name], values })).rows;
+  const query: Query = async (name, ...values) =>
+    (await pool.query<Row>({ name, text: STATEMENTS[name], values })).rows;
   async function work<Payload>(task: string, handler: (payload: Payload) => void): Promise<void> {
     const taskList = { [task]: (payload: unknown) => handler(payload as Payload) };
     await run({ ...queue, concurrency: WORKER_CONCURRENCY, taskList });
@@ -54,6 +81,7 @@ export function connect({ hosts: [primary] }: Address): Backend {
   return {
     async createSchema() {
       await pool.query(TABLE);
+      if (isTyped) await pool.query(TAG_AND_KEY);
       await runMigrations(queue);
     },
     fill: (accounts, version) => query('fill', accounts, accounts.map(depositText), version),
@@ -72,6 +100,30 @@ export function connect({ hosts: [primary] }: Address): Backend {
       await pool.query(subscription(name));
       await work(name, handler);
       void project(pool, name, handler);
+    },
+    ...(isTyped && typedWrites(query)),
+  };
+}
+
+/** The load finds a repeated command. As in Flotilla, the append fails if another account has used the key. */
+function typedWrites(query: Query): Pick<Backend, 'fill' | 'command'> {
+  const validDeposit = () => DEPOSIT_SCHEMA.parse(typedDeposit());
+  return {
+    fill(accounts, version) {
+      const deposits = accounts.map(validDeposit);
+      const tags = deposits.map(({ user }) => user);
+      return query('fillWithTags', accounts, deposits, tags, version);
+    },
+    async command(account) {
+      const key = randomUUID();
+      for (;;) {
+        const rows = await query('loadWithKey', account, key);
+        const balance = rows.reduce((total, { data }) => total + DEPOSIT_SCHEMA.parse(data).amount, 0);
+        if (rows.some(({ repeated }) => repeated)) return balance;
+        const data = validDeposit();
+        const appended = await query('appendWithKey', account, data, data.user, rows.length, key);
+        if (appended.length > 0) return balance + data.amount;
+      }
     },
   };
 }

@@ -40,7 +40,13 @@ async function outputOf(line: string, env = {}): Promise<string> {
   return stdout;
 }
 
-const rowsIn = (output: string): Row[] => output.match(/^\{.*/gm)?.map((text) => JSON.parse(text)) ?? [];
+/** Checks the first row, which every benchmark prints, and returns the others. */
+function rowsIn(output: string): Row[] {
+  const [first, ...rows] = output.match(/^\{.*/gm)?.map((text) => JSON.parse(text)) ?? [];
+  assert.equal(first?.nodeVersion, process.versions.node, output);
+  return rows;
+}
+
 const rowsOf = async (line: string, env = {}): Promise<Row[]> => rowsIn(await outputOf(line, env));
 
 /** Asserts how many positive numbers each field has, over all rows. */
@@ -94,17 +100,21 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
   async service() {
     const { checkout, uses } = recordingCheckout();
-    const sizes = '--rounds 1 --aggregates 100 --rates 20 --seconds 0.2 --warm-up 0.1 --pause 0.05';
+    const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --warm-up 0.1 --warm-after 0.6 --pause 0.05';
     const output = await outputOf(`service ${sizes} --checkout ${checkout}`, { POSTGRES_BIN: programFolder() });
     const rows = rowsIn(output);
-    const loads = ['load', 'command', 'job', 'application'];
-    const measurements = loads.flatMap((load) => [`${load} 20`, `${load} unpaced`]);
+    const trials = ['load', 'command', 'recommended', 'job', 'application'].flatMap((load) => [
+      `flotilla ${load}`,
+      `postgres ${load}`,
+    ]);
     assert.deepEqual(
-      rows.flatMap(({ store, load, rate }) => (store === undefined ? [] : `${store} ${load} ${rate}`)),
-      ['flotilla', 'postgres'].flatMap((store) => measurements.map((each) => `${store} ${each}`)),
+      rows.flatMap(({ store, load, phase, rate }) => (store === undefined ? [] : `${store} ${load} ${phase} ${rate}`)),
+      trials.flatMap((trial) =>
+        ['cold 20', 'cold unpaced', 'warm 20', 'warm unpaced'].map((each) => `${trial} ${each}`),
+      ),
     );
-    assert.deepEqual(column(rows, 'counted'), loads);
-    assertFigures(rows, { perSecond: 16, p50Ms: 16, p99Ms: 16, handledP50Ms: 4, handledP99Ms: 4, messages: 4 });
+    assert.deepEqual(column(rows, 'counted'), ['load', 'command', 'job', 'application']);
+    assertFigures(rows, { perSecond: 40, p50Ms: 40, p99Ms: 40, handledP50Ms: 8, handledP99Ms: 8, messages: 4 });
     const writes = rows.filter(({ counted }) => counted !== 'load');
     assertFigures(writes, { entries: 3, syncs: 3 });
     const unpaced = rows.filter(({ rate }) => rate === 'unpaced');
@@ -116,12 +126,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
       assert.deepEqual([...new Set(stores)], ['flotilla', 'postgres'], name);
     }
     const [ours, theirs] = column(
-      unpaced.filter(({ load }) => load === 'job'),
+      unpaced.filter(({ load, phase }) => load === 'job' && phase === 'warm'),
       'perSecond',
     );
-    const ratio = /^\| job: requests\/s .* (\S+) \|$/m.exec(output)?.[1];
+    const ratio = /^\| warm job: requests\/s .* (\S+) \|$/m.exec(output)?.[1];
     assert.ok(Math.abs(Number(ours) / Number(theirs) / Number(ratio) - 1) < 0.02, output);
-    assert.match(uses(), /^client(( server){3}( bundle){5}){2}$/);
+    assert.match(uses(), /^client(( server){3}( bundle){5}){6}$/);
   },
 
   async history() {
