@@ -42,6 +42,9 @@ writeFileSync('node_modules/esbuild/lib/main.js', readFileSync('bundler.cjs'));
 mkdirSync('node_modules/dts-bundle-generator/dist', { recursive: true });
 writeFileSync('node_modules/dts-bundle-generator/dist/bundle-generator.js', readFileSync('types.cjs'));
 writeFileSync('node_modules/dts-bundle-generator/dist/types-usage-evaluator.js', readFileSync('types.cjs'));
+mkdirSync('node_modules/rapidoc/dist', { recursive: true });
+for (const file of ['dist/rapidoc-min.js', 'dist/rapidoc-min.js.LICENSE.txt', 'LICENSE.txt'])
+  writeFileSync('node_modules/rapidoc/' + file, '');
 writeFileSync('node_modules/.package-lock.json', JSON.stringify({ packages: Object.fromEntries(installed) }));
 `;
 
