@@ -61,7 +61,7 @@ test('a restore reports what retention had deleted, and --no-retention brings it
   assert.equal((await textsOf(node.client({ stream: 'copy' }))).length, 11);
   assert.match(
     await into('whole', '--no-retention'),
-    /^Stream whole contains events 1 to 101 .*\n\nWhat.*\n1\. If you erased .*\n.* --stream whole\nCheck.*\n$/,
+    /^Stream whole contains events 1 to 101 .*\n\nWhat.*\n1\. Repeat the erasures .*\n.* --stream whole\nCheck.*\n$/,
   );
   assert.deepEqual(await textsOf(node.client({ stream: 'whole' })), [...HUNDRED, 'later']);
 

@@ -70,8 +70,8 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       started(stream) {
         const lookup = stream['conditions'];
         const search = lookup['newestConflict'].bind(lookup);
-        lookup['newestConflict'] = (condition, seen, through) =>
-          search(condition, seen, logIndex(Math.max(0, through - 8)));
+        lookup['newestConflict'] = (condition, seen, through, waiter) =>
+          search(condition, seen, logIndex(Math.max(0, through - 8)), waiter);
       },
     },
   },
@@ -82,8 +82,8 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       started(stream) {
         const lookup = stream['conditions'];
         const search = lookup['newestConflict'].bind(lookup);
-        lookup['newestConflict'] = (condition, seen, through) =>
-          search(condition, Math.max(seen, through - 8), through);
+        lookup['newestConflict'] = (condition, seen, through, waiter) =>
+          search(condition, Math.max(seen, through - 8), through, waiter);
       },
     },
   },
