@@ -56,7 +56,7 @@ test('a restore reports what retention had deleted, and --no-retention brings it
   await backUp(node, backup);
   const folder = join(backup, readdirSync(backup).find((name) => name.startsWith('default@')) ?? '');
   const into = (...args: string[]) => outputOf(['restore', folder, '-H', node.address, '--into', ...args]);
-  const report = /events 91 to 101 .*11 of 101 events are readable.*--no-retention/s;
+  const report = /events 91 to 101\b.*11 of 101 events are readable.*--no-retention/s;
   assert.match(await into('copy'), report);
   assert.equal((await textsOf(node.client({ stream: 'copy' }))).length, 11);
   assert.match(
