@@ -264,7 +264,7 @@ test('the command and doctor list the remaining steps, and each ends when it is 
   for (const name of ['totals', 'unaffected']) await catchUp(client, name);
   await client.access.createKey('app', [{ actions: ['read'] }]);
   await backUp(node, backup);
-  assert.match(await restore(), /revocations.*scheduled backups.*webhook resume hook.*projection list/s);
+  assert.match(await restore(), /revocations.*projection rebuild totals.*webhook resume hook.*scheduled backups/s);
   const restored = await runNode(t, dataDir);
   const steps = async () =>
     (await restored.client().diagnose()).flatMap(({ check, command }) => (check === 'restore' ? command : []));
