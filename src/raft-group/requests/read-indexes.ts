@@ -8,10 +8,16 @@ import { stopping } from './waiters.js';
 /** The time after which a request is resent, since it or its response may have been lost. */
 const RETRY_MS = 200;
 
+/**
+ * A follower sends a few requests without waiting for the one in flight. A client's first command needs up to three
+ * confirmations at almost the same time. The limit keeps a busy follower's reads sharing their requests.
+ */
+const OVERLAP = { requests: 2, perMs: 100 };
+
 interface ReadIndexParts {
   readonly clock: Clock;
   readonly deadlines: Deadlines;
-  readonly core: Pick<RaftCore, 'readIndex'>;
+  readonly core: Pick<RaftCore, 'readIndex' | 'role'>;
   readonly inbox: Pick<Inbox, 'post'>;
 }
 
@@ -19,6 +25,8 @@ interface Waiter {
   readonly resolve: (index: LogIndex) => void;
   readonly reject: (error: FlotillaError) => void;
   readonly untilMs: number;
+  /** The id of the first request that is sent after the read began. */
+  readonly minRequestId: number;
 }
 
 /**
@@ -29,8 +37,7 @@ export class ReadIndexes {
   private readonly parts: ReadIndexParts;
   /** The id of the most recent attempt. */
   private requestId: number;
-  /** The id of the first attempt of the request in flight. */
-  private firstRequestId: number;
+  private overlap = { left: 0, untilMs: Number.NEGATIVE_INFINITY };
   private inFlight: Waiter[] = [];
   private next: Waiter[] = [];
   private readonly deadline: Deadline;
@@ -44,7 +51,6 @@ export class ReadIndexes {
     this.parts = parts;
     this.deadline = parts.deadlines.add(() => this.retry());
     this.requestId = firstRequestId;
-    this.firstRequestId = firstRequestId;
   }
 
   /** Returns a read index that covers every write acknowledged before this call. Rejects with NO_LEADER on timeout. */
@@ -54,19 +60,25 @@ export class ReadIndexes {
       if (this.next.length >= LIMITS.pendingReadIndexes) {
         return reject(new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting for confirmation; try again'));
       }
-      this.next.push({ resolve, reject, untilMs: this.parts.clock.nowMs() + LIMITS.readIndexTimeoutMs });
-      if (this.inFlight.length === 0) this.startNextRequest();
+      const nowMs = this.parts.clock.nowMs();
+      this.next.push({ resolve, reject, untilMs: nowMs + LIMITS.readIndexTimeoutMs, minRequestId: this.requestId + 1 });
+      if (this.inFlight.length === 0) {
+        if (nowMs >= this.overlap.untilMs) this.overlap = { left: OVERLAP.requests, untilMs: nowMs + OVERLAP.perMs };
+        this.startNextRequest();
+      } else if (this.parts.core.role === 'follower' && nowMs < this.overlap.untilMs && this.overlap.left > 0) {
+        this.overlap.left--;
+        this.startNextRequest();
+      }
     });
   }
 
-  /** Handles a response, where index 0 means unconfirmed. A response to any attempt of the current request is valid. */
+  /** Handles a response, where index 0 means unconfirmed. It covers the reads that began before its request. */
   settled(requestId: number, index: LogIndex): void {
-    const isOpen = requestId >= this.firstRequestId && requestId <= this.requestId;
-    if (!isOpen || this.inFlight.length === 0 || index === 0) return;
-    const answered = this.inFlight;
-    this.inFlight = [];
+    if (requestId > this.requestId || index === 0) return;
+    const covered = this.inFlight.findLastIndex(({ minRequestId }) => minRequestId <= requestId) + 1;
+    for (const { resolve } of this.inFlight.splice(0, covered)) resolve(index);
+    if (this.inFlight.length > 0) return;
     this.deadline.set(Number.POSITIVE_INFINITY);
-    for (const { resolve } of answered) resolve(index);
     this.startNextRequest();
   }
 
@@ -85,9 +97,8 @@ export class ReadIndexes {
 
   private startNextRequest(): void {
     if (this.next.length === 0) return;
-    this.inFlight = this.next;
+    this.inFlight = this.inFlight.concat(this.next);
     this.next = [];
-    this.firstRequestId = this.requestId + 1;
     this.sendRequest();
   }
 
