@@ -229,8 +229,8 @@ export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
   }
 
   /**
-   * Like `receive`, but faster and without backpressure. The server must send nothing before the first request, and
-   * that must wait for `onAccepted`, which gets no stream if the server is in this process.
+   * Like `receive`, but faster and without backpressure. `onAccepted` runs before the first response, and gets no
+   * stream if the server is in this process.
    */
   receiveDirectly(
     onAccepted: (stream: ClientHttp2Stream | undefined, clusterId: string | undefined) => void,

@@ -52,6 +52,11 @@ export class TokenSource {
     this.timeoutMs = Math.min(timeoutMs, TIMER_MAX_MS);
   }
 
+  /** The header value of the cached token, if there is one. */
+  get authorization(): string | undefined {
+    return this.current?.authorization;
+  }
+
   /** Rejects with UNAUTHENTICATED if the function fails. */
   async get(): Promise<IssuedToken> {
     const { current } = this;

@@ -59,8 +59,16 @@ export class KeyLookup {
 
   /** Returns the batch that used a key. It covers every append that was acknowledged before this call. */
   async find(hash: Uint8Array, aliases: readonly Uint8Array[] = []): Promise<Omit<KeyUse, 'digest'> | undefined> {
+    await this.options.group.confirmReadIndex();
+    return await this.findApplied(hash, aliases);
+  }
+
+  /** @internal Like {@link find}, but covers only the records that this replica has applied. */
+  async findApplied(
+    hash: Uint8Array,
+    aliases: readonly Uint8Array[] = [],
+  ): Promise<Omit<KeyUse, 'digest'> | undefined> {
     const { group } = this.options;
-    await group.confirmReadIndex();
     const hashes = hashesOf({ hash, aliases });
     const [own, ...others] = hashes.map((each) => group.state.machine.producers.batch(producerIdOf(each), 1));
     return own ?? (await this.searchOnce(hashes)) ?? others.find((use) => use !== undefined);

@@ -15,6 +15,7 @@ async function start(options?: ClientOptions) {
   const client = clientOf(nodes, options);
   const counter = client.aggregate('/counter', 0, (count) => count + 1);
   await counter.read();
+  node.reads.length = 0;
   const states: number[] = [];
   const addElsewhere = (): unknown => log.append(packBody([EVENT]), 1);
   return {
@@ -23,7 +24,7 @@ async function start(options?: ClientOptions) {
     counter,
     states,
     addElsewhere,
-    reads: () => node.reads.slice(1).map(({ consistency }) => consistency),
+    reads: () => node.reads.map(({ consistency }) => consistency),
     increment: (count: number) => {
       states.push(count);
       return [EVENT];
@@ -91,7 +92,7 @@ async function startAtLeader() {
   const started = await start();
   started.node.targets = { replicas: [], isLeader: true, isBusy: false, leader: '' };
   while (!started.node.reads.at(-1)?.listTargets) await started.counter.read();
-  started.node.reads.length = 1;
+  started.node.reads.length = 0;
   return started;
 }
 

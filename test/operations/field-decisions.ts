@@ -44,7 +44,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   },
   CommandTurn: { shared: 'command_id duration_ms patience_ms' },
   OpenProducerRequest: { target: 'stream', shared: 'name' },
-  FindReceiptRequest: { target: 'stream', checked: 'idempotency_key' },
+  FindReceiptRequest: { target: 'stream', checked: 'idempotency_key', position: 'min_counter' },
   ReadRequest: {
     target: 'stream',
     checked: 'glob filter channel non_durable snapshot_key',

@@ -131,6 +131,21 @@ test('queued requests that reuse one encoding buffer arrive intact', async (cont
   );
 });
 
+test('responses that arrive together with the headers reach `tryPush` too', async (context) => {
+  const { client } = await startFixture(context, {
+    produce: (stream) => stream.receive(({ requestId }) => stream.send({ requestId, outcome: undefined })),
+  });
+  const call = client.duplex('produce');
+  const seen: unknown[] = [];
+  for (const id of [1, 2, 3]) void call.send(produceRequest(id));
+  call.end();
+  await call.receiveDirectly(
+    (stream) => stream?.once('data', () => seen.length === 0 && seen.push('bypassed')),
+    ({ requestId }) => seen.push(requestId),
+  );
+  assert.deepEqual(seen, ['1', '2', '3']);
+});
+
 test('a duplex call exposes its HTTP/2 stream, and passes each response to `tryPush`', async (context) => {
   const { client } = await startFixture(context, {
     produce: (stream, call) => {

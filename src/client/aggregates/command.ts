@@ -17,6 +17,7 @@ import type { HistoryReader, Reading } from './history-reader.js';
 import { AggregateLoad } from './load.js';
 import { checkNewEvents } from './model.js';
 import { checkSameCommand } from './reused-key.js';
+import type { Handover } from './shared-state.js';
 
 export interface CommandOptions extends CallOptions {
   /**
@@ -98,6 +99,8 @@ export class Command<In> {
   /** A decision that was rejected because of an erasure. It still holds if the aggregates turn out to be unchanged. */
   private interrupted: { readonly positions: string; readonly decided: readonly In[] } | undefined;
   private reloads = 0;
+  /** The client's last write before this command, which the state must include. */
+  private readonly acknowledgedId: string;
 
   constructor(
     target: CommandTarget<In>,
@@ -115,11 +118,13 @@ export class Command<In> {
     this.options = options;
     this.delivery = delivery;
     this.defaults = target.defaults ?? delivery?.origin.defaults;
+    this.acknowledgedId = context.incarnation.lastAcknowledgedId;
     this.contender = new Contender(context, readers, options.signal);
   }
 
   /** Resolves with undefined if `decide` returned no events. */
   async run(): Promise<Outcome | undefined> {
+    const releaseLink = this.delivery === undefined ? this.target.producer.expectCommand() : undefined;
     try {
       const waiting = this.contender.begin();
       if (waiting !== undefined) await waiting;
@@ -145,20 +150,37 @@ export class Command<In> {
       }
     } finally {
       this.contender.leave();
+      releaseLink?.();
     }
   }
 
   /** Loads the aggregates. Returns the receipt of the idempotency key instead, if it has been used. */
   private begin(): Promise<Receipt | undefined> {
     const minId = this.delivery?.origin.eventId ?? '';
-    const finding = this.findReceipt();
-    const only = finding === undefined && this.loads.length === 1 ? this.loads[0] : undefined;
-    if (only !== undefined) return only.begin(minId);
-    const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
-    return Promise.all([finding, loading]).then(([receipt, results]) => {
-      if (receipt === undefined) for (const result of results) if (result.status === 'rejected') throw result.reason;
-      return receipt;
-    });
+    const loading = this.loads.map((load) => load.begin(minId, this.handoverFor(load)));
+    const only = this.options.idempotencyKey === undefined && loading.length === 1 ? loading[0] : undefined;
+    return only ?? this.findReceiptDuring(loading);
+  }
+
+  private async findReceiptDuring(loading: readonly Promise<undefined>[]): Promise<Receipt | undefined> {
+    const { first, knownCounter } = this.target.context.incarnation;
+    // The append checks the key again, so this lookup needs a majority only if it could pin the stream's incarnation.
+    const finding = this.findReceipt(first === '' ? undefined : knownCounter);
+    const [found, results] = await Promise.all([finding, Promise.allSettled(loading)]);
+    const failed = results.find((result) => result.status === 'rejected');
+    if (found !== undefined || failed === undefined) return found;
+    return (await this.findReceipt()) ?? Promise.reject(failed.reason);
+  }
+
+  /** Another client's aggregate is read with that client's permissions, so it shares no events with this one's. */
+  private isOwn({ reader }: AggregateLoad<unknown>): boolean {
+    return reader.context === this.target.context;
+  }
+
+  private handoverFor(load: AggregateLoad<unknown>): readonly Handover[] {
+    return this.isOwn(load)
+      ? this.contender.handover.filter(({ history }) => history.endId >= this.acknowledgedId)
+      : [];
   }
 
   private async attempt(): Promise<Attempt> {
@@ -201,8 +223,13 @@ export class Command<In> {
       await this.afterConflict(error, events);
       return { kind: 'outdated' };
     }
-    if (this.contender.hasTurn) this.contender.won(this.changedBy(events));
-    return { kind: 'appended', outcome: this.outcomeOf(receipt, events) ?? (await this.readBack(receipt)) };
+    const outcome = this.outcomeOf(receipt, events);
+    if (this.contender.hasTurn)
+      this.contender.won(
+        this.changedBy(events),
+        outcome?.loads().filter((load) => this.isOwn(load)),
+      );
+    return { kind: 'appended', outcome: outcome ?? (await this.readBack(receipt)) };
   }
 
   private get positions(): string {
@@ -273,7 +300,7 @@ export class Command<In> {
     if (this.options.expectPosition === undefined) await this.contender.lost(error, this.changedBy(events));
     // A conflict with this client's own command needs no read, because the next append confirms the cached state.
     const mayCatchUp = error.code === 'CONDITION_FAILED' && error.reason === undefined;
-    const rest = this.loads.filter((load) => !(mayCatchUp && load.catchUp()));
+    const rest = this.loads.filter((load) => !(mayCatchUp && load.catchUp(this.handoverFor(load))));
     // The leader has applied the conflicting event, so it needs no quorum to return it. Other replicas may lag behind.
     const { isHomeLeader, isHomeBusy } = this.target.context.spreader;
     const triesLocal = mayCatchUp && isHomeLeader && !isHomeBusy && ++this.reloads % CONFIRMED_RELOAD !== 0;
@@ -300,9 +327,11 @@ export class Command<In> {
     return this.positions !== decidedOn;
   }
 
-  private findReceipt(): Promise<Receipt | undefined> | undefined {
+  private findReceipt(minCounter?: number): Promise<Receipt | undefined> | undefined {
     const { idempotencyKey, signal } = this.options;
-    return idempotencyKey === undefined ? undefined : findReceipt(this.target.context, idempotencyKey, signal);
+    return idempotencyKey === undefined
+      ? undefined
+      : findReceipt(this.target.context, idempotencyKey, signal, minCounter);
   }
 
   private async repeated(receipt: Receipt): Promise<Outcome> {

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { ConditionTerms } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
-import type { Queue } from './shared-state.js';
+import type { Handover, Queue } from './shared-state.js';
 
 /**
  * How long one attempt may make the next queued command wait. The limit prevents a deadlock if the running `decide` is
@@ -53,6 +53,8 @@ interface Named {
  * random backoff. New commands wait too, because the last winner would otherwise keep winning.
  */
 export class Contender {
+  /** What the previous command has left, if this attempt follows it at once. */
+  handover: readonly Handover[] = [];
   private readonly context: ContenderContext;
   private readonly readers: readonly Named[];
   private readonly signal: AbortSignal | undefined;
@@ -129,10 +131,14 @@ export class Contender {
   }
 
   /** Ends the turn of a command that has changed these aggregates. */
-  won(changed: readonly Named[]): void {
+  won(changed: readonly Named[], handover: readonly Handover[] = []): void {
     const names = namesOf(changed);
     this.adjust((window) => window * WINDOW.decay);
-    for (const queue of this.turn?.queues.values() ?? []) queue.wins++;
+    for (const queue of this.turn?.queues.values() ?? []) {
+      queue.wins++;
+      // While other clients contend, a read costs less than a conflict.
+      queue.handover = queue.window < 1 ? handover : [];
+    }
     // Commands that only read an aggregate do not conflict with each other, so they must not keep its queue alive.
     for (const name of this.turn?.queues.keys() ?? [])
       if (!names.includes(name)) this.context.aggregates.queues.delete(name);
@@ -189,6 +195,11 @@ export class Contender {
     const minMs = Math.min((this.conflicts - 1) * BACKOFF_MIN.stepMs, BACKOFF_MIN.maxMs, this.remainingMs);
     const delayMs = Math.max(backoffMs, minMs);
     clearTimeout(this.timer);
+    this.handover = [];
+    for (const queue of turn?.queues.values() ?? []) {
+      if (delayMs <= 0 && queue.handover.length > 0) this.handover = queue.handover;
+      queue.handover = [];
+    }
     if (delayMs > 0) await pause(delayMs, [context.closing, this.signal]);
     this.attemptedMs = performance.now();
     this.timer = setTimeout(() => turn?.end(), TURN_MS);
@@ -221,7 +232,7 @@ function namesOf(readers: readonly Named[]): string[] {
 }
 
 function newQueue(): Queue {
-  return { last: undefined, window: 0, wins: 0, attemptMs: 0, expiry: undefined };
+  return { last: undefined, window: 0, wins: 0, attemptMs: 0, handover: [], expiry: undefined };
 }
 
 /** Returns the gap that is due, if any, and starts a new streak. */

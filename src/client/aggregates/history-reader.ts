@@ -3,6 +3,7 @@ import { FEATURES } from '../../operations/index.js';
 import { askOnce } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
+import { linkSignals } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { type ReadOptions, requestForAll } from '../read/read-options.js';
@@ -83,13 +84,28 @@ export class HistoryReader<State> {
   }
 
   /** Reads from the snapshot or the beginning, and applies the events as they arrive. */
-  async readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
-    const { context, fold } = this;
+  readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
     // All loads must select events in the same way, by subtree or by glob, to find the same snapshots.
-    const asking = this.scope.subtree && askOnce(context, FEATURES.queries, reading.signal);
-    if (asking !== undefined) await asking;
+    const asking = this.scope.subtree && askOnce(this.context, FEATURES.queries, reading.signal);
+    return asking === undefined
+      ? this.readBy(undefined, reading, keepBytes)
+      : this.readDuring(asking, reading, keepBytes);
+  }
+
+  /** Reads by subtree while the cluster's version is being fetched, and starts again if that is too old. */
+  private async readDuring(asking: Promise<void>, reading: Reading, keepBytes: number): Promise<Replayed<State>> {
+    const stop = new AbortController();
+    const { signal, release } = linkSignals([stop.signal, reading.signal]);
+    const early = this.readBy(this.scope.subtree, { ...reading, signal }, keepBytes).finally(release);
+    early.catch(() => undefined);
+    await asking.finally(() => this.selector === this.scope.subtree || stop.abort());
+    return await (stop.signal.aborted ? this.readBy(undefined, reading, keepBytes) : early);
+  }
+
+  private async readBy(chosen: Selector | undefined, reading: Reading, keepBytes: number): Promise<Replayed<State>> {
+    const { context, fold } = this;
     for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
-      const { selector } = this;
+      const selector = chosen ?? this.selector;
       const replay = new Replay(fold, keepBytes, Boolean(context.aggregateCacheBytes));
       const read = this.fullRead(selector, reading, replay);
       try {

@@ -84,6 +84,19 @@ export function eventsSince(earlier: History, later: History): Event[] | undefin
   return hasSameStart && hasSameEnd ? later.events.slice(length) : undefined;
 }
 
+/**
+ * Adds the newer events of another history with the same selector, whose snapshot may be of another kind of state.
+ * Returns undefined if it has none, or if the two disagree about the earlier events.
+ */
+export function caughtUp(history: History, other: History): History | undefined {
+  if (other.incarnation !== history.incarnation || other.erasureGeneration !== history.erasureGeneration)
+    return undefined;
+  if (other.endId < history.endId || (other.snapshot?.lastCounter ?? 0) > history.lastCounter) return undefined;
+  const added = other.events.filter((event) => event.counter > history.lastCounter);
+  const isExtension = added.length > 0 && history.count + added.length === other.count;
+  return isExtension ? extended(history, added, other.endId) : undefined;
+}
+
 /** A command's stored events. They share no mutable value with the application. */
 export interface Appended {
   readonly events: readonly NewEvent[];

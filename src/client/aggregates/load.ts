@@ -3,6 +3,7 @@ import type { Receipt } from '../produce/receipt.js';
 import {
   type Appended,
   afterIdOf,
+  caughtUp,
   eventsSince,
   type History,
   isSame,
@@ -12,6 +13,7 @@ import {
 } from './history.js';
 import type { CachedHistory, HistoryCache } from './history-cache.js';
 import type { HistoryReader, Reading } from './history-reader.js';
+import type { Handover } from './shared-state.js';
 
 /** An aggregate's state, and a value that changes whenever its events do. */
 export interface Loaded<State> {
@@ -20,9 +22,13 @@ export interface Loaded<State> {
   readonly position: string;
 }
 
+/** Whether a condition detects every change. Before cluster version 5, it misses those of retention. */
+function isVerifiable({ selector, erasureGeneration }: History): boolean {
+  return selector.isExact && erasureGeneration !== undefined;
+}
+
 function needsRead({ readsFirst, history }: CachedHistory): boolean {
-  // Before cluster version 5, a condition cannot detect that retention has removed events.
-  return readsFirst > 0 || !history.selector.isExact || history.erasureGeneration === undefined;
+  return readsFirst > 0 || !isVerifiable(history);
 }
 
 /** One call's view of an aggregate. It holds the history, and never returns the same state object twice. */
@@ -36,7 +42,7 @@ export class AggregateLoad<State> {
   private readonly signal: AbortSignal | undefined;
   private readonly cache: HistoryCache | undefined;
   /** Part of the cache key, because another token may have other permissions. */
-  private token = '';
+  private token: string;
   private current: History | undefined;
   /** The state of the current history, until {@link takeState} returns it. */
   private unseen: { readonly state: State } | undefined;
@@ -48,6 +54,7 @@ export class AggregateLoad<State> {
     this.reader = reader;
     this.signal = signal;
     this.cache = reader.context.aggregates.cache;
+    this.token = reader.context.cluster.tokens?.authorization ?? '';
   }
 
   get history(): History {
@@ -76,6 +83,11 @@ export class AggregateLoad<State> {
     };
   }
 
+  /** Identifies the selected events and the token with which they are read. */
+  get key(): string {
+    return (this.current ?? this.reader).selector.key + this.token;
+  }
+
   /** Returns a state to which no other code has a reference. */
   takeState(): State {
     const { unseen } = this;
@@ -99,8 +111,14 @@ export class AggregateLoad<State> {
   }
 
   /** Loads the aggregate for a command, as cheaply as possible. If it is read, it includes the events up to `minId`. */
-  async begin(minId: string): Promise<undefined> {
+  async begin(minId: string, handover: readonly Handover[]): Promise<undefined> {
     const { first, lastAcknowledgedId } = this.reader.context.incarnation;
+    const handed = this.historyIn(handover);
+    if (handed !== undefined && handed.endId >= minId && this.suitsCache(handed)) {
+      this.current = handed;
+      this.origin = 'cache';
+      return;
+    }
     const mustRead = this.cache === undefined || (await this.restore());
     if (!mustRead && this.history.endId >= minId) return;
     // The client's first read is not local, because it pins the stream's incarnation, which a stale node might get
@@ -117,14 +135,15 @@ export class AggregateLoad<State> {
     return !isSame(this.history, earlier);
   }
 
-  /** Switches to the cached history if another call of this client has added events to it. Returns whether it did. */
-  catchUp(): boolean {
+  /** Adds the events that another call of this client has appended or read. Returns whether there were any. */
+  catchUp(handover: readonly Handover[]): boolean {
     const { history } = this;
-    const cached = this.cache?.get(history.selector.key + this.token);
-    if (cached === undefined || !this.suitsCache(cached.history) || needsRead(cached)) return false;
-    if (cached.history.lastCounter <= history.lastCounter || cached.history.endId < history.endId) return false;
-    this.advance(history, cached.history);
-    this.current = cached.history;
+    const cached = this.cache?.get(this.key);
+    const other = cached === undefined || needsRead(cached) ? this.historyIn(handover) : cached.history;
+    const later = other && caughtUp(history, other);
+    if (later === undefined) return false;
+    this.advance(history, later);
+    this.current = later;
     this.origin = 'cache';
     return true;
   }
@@ -170,6 +189,11 @@ export class AggregateLoad<State> {
     this.rewind(lastId);
   }
 
+  private historyIn(handover: readonly Handover[]): History | undefined {
+    const history = handover.find(({ key }) => key === this.key)?.history;
+    return history !== undefined && isVerifiable(history) ? history : undefined;
+  }
+
   /** Loads the history from the cache, and returns whether a command should still read before it appends. */
   private async restore(): Promise<boolean> {
     const { context, selector } = this.reader;
@@ -207,8 +231,7 @@ export class AggregateLoad<State> {
 
   private store(found?: 'nothing' | 'events'): void {
     if (this.cache === undefined || !this.isCacheable) return;
-    const { cache, history } = this;
-    const key = history.selector.key + this.token;
+    const { cache, history, key } = this;
     if (this.suitsCache(history)) cache.put(key, history, found);
     else cache.delete(key);
   }

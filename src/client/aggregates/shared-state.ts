@@ -1,4 +1,12 @@
+import type { History } from './history.js';
 import { HistoryCache } from './history-cache.js';
+
+/** An aggregate after a command's append, for the next command in the queue. */
+export interface Handover {
+  /** Identifies the selected events and the token with which they were read. */
+  readonly key: string;
+  readonly history: History;
+}
 
 /** One client's commands on a contended aggregate. */
 export interface Queue {
@@ -9,6 +17,7 @@ export interface Queue {
   wins: number;
   /** A moving average of the time to read, decide and append. */
   attemptMs: number;
+  handover: readonly Handover[];
   expiry: NodeJS.Timeout | undefined;
 }
 

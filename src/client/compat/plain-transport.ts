@@ -33,8 +33,8 @@ interface Pool extends Lanes {
 }
 
 /**
- * Returns the result of a call in a session, or of `plain` if the node has no sessions. A session sends nothing before
- * the node has accepted it, so this cannot repeat a request.
+ * Returns the result of a call in a session, or of `plain` if the node has no sessions. Such a node ignores
+ * what the session has sent, so this cannot repeat a request.
  */
 export function orPlain<Result>(inSession: Promise<Result> | undefined, plain: () => Promise<Result>): Promise<Result> {
   if (inSession === undefined) return plain();

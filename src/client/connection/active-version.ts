@@ -8,7 +8,7 @@ import {
 } from '../../base/index.js';
 import { type Feature, versionHas } from '../../operations/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
-import { fetchVersions, withRetry } from './call-with-retry.js';
+import { callInSession, fetchVersions, withRetry } from './call-with-retry.js';
 import { unsupported } from './learned-version.js';
 import type { ClientContext } from './retry-state.js';
 
@@ -64,16 +64,20 @@ export async function isActive(
   return activeVersion.has(wanted);
 }
 
+/** Whether a call failed because the node or its cluster does not support it yet. */
+export function isTooOld(failure: FlotillaError): boolean {
+  return failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure);
+}
+
 async function ask(context: ClientContext, signal: AbortSignal | undefined): Promise<void> {
   try {
     await withRetry(context, { isRead: true, signal }, (retry) =>
-      fetchVersions(context, retry.address, { timeoutMs: retry.attemptTimeoutMs(), signal }),
+      fetchVersions(context, retry.address, { timeoutMs: retry.attemptTimeoutMs(), signal }, callInSession),
     );
   } catch (error) {
     // If the node rejects only this call, the caller's own can still succeed. Any other failure would affect both.
     const failure = toFlotillaError(error);
-    if (failure.code !== 'PERMISSION_DENIED' && failure.code !== 'UPGRADE_NEEDED' && !isUnknownMethod(failure))
-      throw error;
+    if (failure.code !== 'PERMISSION_DENIED' && !isTooOld(failure)) throw error;
   }
   context.pool.activeVersion.wasRequested = true;
 }

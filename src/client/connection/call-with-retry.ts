@@ -1,4 +1,4 @@
-import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
+import { type FlotillaError, present, toFlotillaError, VERSION_7 } from '../../base/index.js';
 import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
 import {
   CARRIED,
@@ -14,6 +14,9 @@ import { requireNodeSupport } from './learned-version.js';
 import { plainUnary } from './plain-calls.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
+
+/** An earlier node ends the whole session if a call has an unknown method. */
+const SESSION_RECEIPTS: Feature = { version: VERSION_7, name: 'finding receipts within a session' };
 
 export interface RetryOptions extends AttemptOptions {
   /** Whether to retry after an error that is not normally retryable. */
@@ -117,8 +120,9 @@ export async function fetchVersions(
   context: ClientContext,
   address: string,
   call: AttemptLimits,
+  send = callNode,
 ): Promise<proto.ListMembersResponse> {
-  const versions = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
+  const versions = await send(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
   context.pool.activeVersion.learn(versions);
   return versions;
 }
@@ -133,8 +137,9 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
   call: AttemptLimits,
 ): Promise<ResponseOf<Service, Name>> {
   const method = carriedMethodOf(service, name);
+  const isTooNew = method === CARRIED.findReceipt && !context.pool.activeVersion.has(SESSION_RECEIPTS);
   // `listMembers` is the probe before a write, and must test the connection that the write will use.
-  if (method === undefined || method === CARRIED.listMembers)
+  if (method === undefined || isTooNew || method === CARRIED.listMembers)
     return await plainUnary(context, service, name, request, { address, ...call });
   return await callInSession(context, address, service, name, request, call);
 }

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { eventFromProto, proto } from '../../wire/index.js';
+import { isTooOld } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type Event, plainEvent } from '../read/event.js';
@@ -28,8 +28,7 @@ export async function fetchTagSamples(
       events: sample.events.map((event) => plainEvent(eventFromProto(event))),
     }));
   } catch (error) {
-    const failure = toFlotillaError(error);
-    if (failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure)) return undefined;
+    if (isTooOld(toFlotillaError(error))) return undefined;
     throw error;
   }
 }

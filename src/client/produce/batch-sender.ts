@@ -101,6 +101,11 @@ export class BatchSender implements ProduceLinkEvents {
     return outcome;
   }
 
+  /** Must precede the first call. */
+  connectEarly(): void {
+    void this.connection.connectEarly();
+  }
+
   /** Stops accepting calls, waits for the pending ones to settle, and disconnects. */
   async close(): Promise<void> {
     this.closing ??= deferred<void>();

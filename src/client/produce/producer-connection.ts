@@ -1,4 +1,4 @@
-import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.js';
 import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
 import { BackOff } from '../connection/back-off.js';
 import type { FirstContact } from '../connection/first-contact.js';
@@ -102,6 +102,20 @@ export class ProducerConnection {
   /** Starts connecting if idle. Called when there are batches to send. */
   ensureConnected(): void {
     if (this.state.name === 'idle') void this.connect();
+  }
+
+  /** Opens a link before there is a batch. A failure does not count, so the first batch gets its whole timeout. */
+  async connectEarly(): Promise<void> {
+    const { hosts, openLink, onReady } = this.options;
+    const connecting: State = { name: 'connecting' };
+    this.state = connecting;
+    const link = await openLink(hosts.preferred, this.answerTimeout.ms).catch(ignoreFailure);
+    if (this.state !== connecting) link?.close();
+    else if (link && link.endedWith === undefined) this.opened(link);
+    else {
+      this.state = { name: 'idle' };
+      onReady();
+    }
   }
 
   /** Records an acknowledged batch. A fast response to a resent batch does not count as timely (Karn's algorithm). */

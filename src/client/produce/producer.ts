@@ -33,6 +33,8 @@ export class Producer implements AsyncDisposable {
   private readonly sender: BatchSender;
   /** Sends an unnamed producer's appends with conditions or a key, which are not ordered relative to other calls. */
   private conditional: BatchSender | undefined;
+  /** `unused`: `conditional` has connected for a command, but has had no append yet. */
+  private earlyLink: 'none' | 'unused' | 'settled' = 'none';
   /** Pending while calls wait to learn whether the cluster supports idempotency keys. */
   private readonly keyChecks = new Map<Feature, Promise<void>>();
   private readonly defaults: Metadata | undefined;
@@ -125,6 +127,23 @@ export class Producer implements AsyncDisposable {
     await this.close();
   }
 
+  /**
+   * @internal Connects while the first command loads its aggregates. Call the result when that command ends, because a
+   * client that has appended nothing must not keep the process alive.
+   */
+  expectCommand(): (() => void) | undefined {
+    if (this.earlyLink !== 'none' || this.context.closing.aborted) return undefined;
+    const sender = this.conditionalSender();
+    this.earlyLink = 'unused';
+    sender.connectEarly();
+    return () => {
+      if (this.earlyLink !== 'unused') return;
+      this.earlyLink = 'settled';
+      this.conditional = undefined;
+      void sender.close();
+    };
+  }
+
   /** @internal Like {@link append}, for events and terms that have been validated. It may also throw. */
   appendChecked(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
     const { stream, deprecated } = this.context;
@@ -175,6 +194,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private conditionalSender(): BatchSender {
+    this.earlyLink = 'settled';
     this.conditional ??= new BatchSender(this.context, 1, () => new IndependentSequencer());
     return this.conditional;
   }

@@ -36,6 +36,7 @@ export const CARRIED = {
   getProjection: carried(Id.GET_PROJECTION, PROJECTIONS, 'getProjection'),
   saveSnapshot: carried(Id.SAVE_SNAPSHOT, proto.AggregateServiceDefinition, 'saveSnapshot'),
   listMembers: carried(Id.LIST_MEMBERS, proto.ClusterServiceDefinition, 'listMembers'),
+  findReceipt: carried(Id.FIND_RECEIPT, EVENTS, 'findReceipt'),
 } as const;
 
 /** The memory that a queued message takes in addition to its bytes. */

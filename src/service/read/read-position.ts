@@ -40,6 +40,16 @@ export async function committedEnd(stream: {
 }
 
 /**
+ * Waits until this replica has applied what its leader has committed. The leader asks no majority, unless it lacks
+ * `minCounter`, so it misses recent writes if it has just been replaced.
+ */
+export async function catchUpWithLeader({ group }: Stream, minCounter = 0): Promise<void> {
+  const { isEstablishedLeader, commitIndex, state } = group;
+  if (isEstablishedLeader && state.appliedIndex < commitIndex) await state.reached(commitIndex);
+  if (!isEstablishedLeader || state.machine.lastCounter < minCounter) await group.confirmReadIndex();
+}
+
+/**
  * Returns the counter of the last event at or before a committed index, or 0 if there is none. On a replica that has
  * not applied an ancestry record yet, it can be the end of that record's gap.
  */

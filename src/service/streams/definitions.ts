@@ -6,7 +6,7 @@ import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
 import { requireCluster } from '../cluster/members.js';
-import { committedEnd } from '../read/read-position.js';
+import { catchUpWithLeader, committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, CallContext, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from './streams.js';
@@ -48,8 +48,10 @@ async function sampleTags(
     throw new FlotillaError('UPGRADE_NEEDED', `${FEATURES.tagSamples.name} needs 0.5.0 or later on every member`);
   const stream = await findStream(streams, request.stream);
   requireIncarnation(stream, request.incarnation);
-  // A replica that is cut off could miss the events that lack a tag.
-  await stream.group.state.reached(await stream.group.confirmReadIndex());
+  // A replica that is cut off could miss the events that lack a tag. After its first check, a client continues from
+  // the returned end, so it finds them next time.
+  const isFirst = request.queries.some(({ after }) => after === undefined);
+  await (isFirst ? stream.group.confirmReadIndex() : catchUpWithLeader(stream));
   const reader = new Reader(readResources, signal);
   reader.maxWaitMs = LIMITS.indexRetriedWaitMs;
   await stream.index.admit({ patience: 'forward', maxWaitMs: reader.maxWaitMs, signal });

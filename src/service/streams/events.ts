@@ -24,7 +24,7 @@ import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
 import { mayHaveReceipt } from '../produce/receipt-scope.js';
 import { findChannel } from '../read/channels.js';
-import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
+import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
 import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { ReadSession } from '../read/read-session.js';
@@ -74,7 +74,7 @@ export interface OpenedAs extends OpenedProducer {
 export class EventUseCases {
   /** Returns an event by id. An id past the local end is NOT_FOUND only after a majority confirms that end. */
   readonly get: Call<GetRequest, Event>;
-  /** Returns the receipt of the caller's append with an idempotency key, as confirmed by a majority. */
+  /** Returns the receipt of the caller's append with an idempotency key. By default, a majority confirms it. */
   readonly findReceipt: Call<proto.FindReceiptRequest, Receipt | undefined>;
   /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
   readonly readInto: StreamingCall<ReadRequest, ReadPart>;
@@ -175,7 +175,11 @@ export class EventUseCases {
     admission.requireOpen();
     const { hash, aliases } = hashesOfKey(caller, request.idempotencyKey);
     const stream = await findStream(streams, request.stream);
-    const use = await withLeaderHint(streams, stream, () => stream.keys.find(hash, aliases));
+    const use = await withLeaderHint(streams, stream, async () => {
+      if (request.minCounter === undefined) return await stream.keys.find(hash, aliases);
+      await catchUpWithLeader(stream, request.minCounter);
+      return await stream.keys.findApplied(hash, aliases);
+    });
     if (use !== undefined && scope !== undefined) {
       const access = { caller, scope, streamName: request.stream, accounts: requireCluster(view()).state };
       if (!(await mayHaveReceipt(stream, hash, use, access))) return undefined;

@@ -46,9 +46,9 @@ test('a command starts its check without waiting for its load', async (context) 
   await using cluster = await startTestCluster();
   const searches = context.mock.method(Stream.prototype, 'untagged');
   const { begin } = AggregateLoad.prototype;
-  context.mock.method(AggregateLoad.prototype, 'begin', async function (this: unknown, minId: string) {
+  context.mock.method(AggregateLoad.prototype, 'begin', async function (this: unknown, ...args: unknown[]) {
     await until('the check has started', () => searches.mock.callCount() > 0);
-    return await begin.call(this, minId);
+    return await begin.apply(this, args);
   });
   assert.ok(await release(cluster.client).register('ann'));
 });

@@ -39,6 +39,9 @@ const { FrameKind } = proto;
 /** Call ids are 32-bit numbers. */
 const LAST_CALL_ID = 2 ** 30;
 
+/** Their first frames change nothing, so they need not wait for the headers that identify the node's cluster. */
+const SENT_EARLY = new Set([CARRIED.read, CARRIED.get, CARRIED.findReceipt, CARRIED.listMembers, CARRIED.produce]);
+
 const BY_DEFINITION = new Map<unknown, CarriedMethod>(Object.values(CARRIED).map((each) => [each.definition, each]));
 
 export function carriedMethodOf(service: RpcService, name: string): CarriedMethod | undefined {
@@ -232,11 +235,13 @@ export class ClientSession implements Carrier {
     const { started } = this;
     if (started.length > 0) this.started = [];
     for (const call of started) {
+      if (call.state === 'sent') this.deadlines.set(call, call.terms.timeoutMs);
       if (call.state !== 'unsent') continue;
+      const maySend = this.state === 'open' || SENT_EARLY.has(call.terms.method);
       if (this.state === 'connecting') this.deadlines.set(call, call.terms.connectTimeoutMs);
+      else if (maySend && (call.stream === undefined || this.backlog.tryAdmit(call.stream))) this.sendStart(call);
       else if (this.state === 'handshaking') this.deadlines.set(call, call.terms.timeoutMs);
-      else if (call.stream === undefined || this.backlog.tryAdmit(call.stream)) this.sendStart(call);
-      else if (!this.backlog.push(call.stream, call)) call.cancel(tooManyReads());
+      else if (call.stream !== undefined && !this.backlog.push(call.stream, call)) call.cancel(tooManyReads());
     }
     if (this.backlog.length > 0) this.backlog.release((call) => this.sendStart(call));
   }
@@ -313,7 +318,7 @@ export class ClientSession implements Carrier {
     } else {
       const failure = responseTimeoutError(this.address, timeoutMs);
       // Retries would keep adding frames to a connection that takes none.
-      if (call.state === 'unsent' || call.queue.bytes > 0) this.isRetired = true;
+      if (this.state === 'handshaking' || call.queue.bytes > 0) this.isRetired = true;
       // An HTTP/2 proxy answers pings even if its node does not.
       if (call.id > this.lastIdAtResponse) this.recordUnserved();
       call.cancel(failure);

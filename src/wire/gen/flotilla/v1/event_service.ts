@@ -62,6 +62,7 @@ export interface AppendResponse {
 export interface FindReceiptRequest {
   stream: string;
   idempotencyKey: string;
+  minCounter?: number | undefined;
 }
 
 export interface FindReceiptResponse {
@@ -643,7 +644,7 @@ export const AppendResponse: MessageFns<AppendResponse> = {
 };
 
 function createBaseFindReceiptRequest(): FindReceiptRequest {
-  return { stream: "", idempotencyKey: "" };
+  return { stream: "", idempotencyKey: "", minCounter: undefined };
 }
 
 export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
@@ -653,6 +654,9 @@ export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
     }
     if (message.idempotencyKey !== "") {
       writer.uint32(18).string(message.idempotencyKey);
+    }
+    if (message.minCounter !== undefined) {
+      writer.uint32(24).int64(message.minCounter);
     }
     return writer;
   },
@@ -684,6 +688,14 @@ export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
             }
 
             message.idempotencyKey = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.minCounter = longToNumber(reader.int64());
             continue;
           }
         }

@@ -26,6 +26,7 @@ export enum SessionMethod {
   GET_PROJECTION = 7,
   SAVE_SNAPSHOT = 8,
   LIST_MEMBERS = 9,
+  FIND_RECEIPT = 10,
 }
 
 export interface SessionRequest {
