@@ -1,16 +1,6 @@
-import {
-  type Counter,
-  type GroupOrder,
-  type GroupRateLimit,
-  type GroupSettingName,
-  LIMITS,
-  present,
-} from '../../base/index.js';
-import type { NamespacePatterns, OrderRule } from '../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
+import { type Counter, LIMITS, present } from '../../base/index.js';
 import type { Sha256 } from '../state-machine.js';
-import type { Ancestry } from './ancestry.js';
-import type { FilterOrigin, StoredFilter } from './channels.js';
+import type { FilterOrigin } from './channels.js';
 import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
 import {
   ALL_COUNTERS,
@@ -25,8 +15,6 @@ import {
 } from './counter-tree.js';
 import {
   compacted,
-  type FilterLedger,
-  type KnownDefinitions,
   type LedgerSpan,
   retainedFrom,
   withEntries,
@@ -34,221 +22,24 @@ import {
   withMissedDropped,
   withSettled,
 } from './filter-ledger.js';
-import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
-import type { SharedCheckpoint } from './projections.js';
-import { type RateUsage, usageAfter } from './rate-usage.js';
+import type { GroupChange, GroupProgress, LedgerChange, Unparking } from './group-records.js';
 import {
-  type AttemptReport,
-  afterAttempts,
-  type Webhook,
-  type WebhookAttempt,
-  type WebhookState,
-  withoutLastError,
-  withoutResponse,
-} from './webhooks.js';
-
-/** The settings of a consumer group. The numeric settings are defined in `GROUP_SETTINGS`. */
-export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
-  readonly filter: StoredFilter;
-  readonly order: GroupOrder;
-  /**
-   * Rules that derive an ordering key other than the namespace. Only used if `order` is `namespace`, and never empty.
-   * Requires cluster version 5.
-   */
-  readonly orderBy?: readonly OrderRule[];
-  /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
-  readonly derivedOrder?: true;
-  /** @internal Requires cluster version 6, as does `holdOnPark`. */
-  readonly rateLimit?: GroupRateLimit;
-  /** @internal */
-  readonly holdOnPark?: true;
-}
-
-/**
- * An event with failed attempts. `retryMs` is the earliest time of the next attempt, in UTC milliseconds by the clock
- * of the leader that recorded it, and `pauseMs` is the backoff delay. If the event's consumer was lost while holding
- * it, `retryMs` is 0, and `pauseMs` instead limits the number of events that its next consumer may hold.
- */
-export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
-
-/** The replicated state of a consumer group. */
-export interface ConsumerGroup extends FilterOrigin, WebhookState {
-  readonly name: string;
-  readonly settings: GroupSettings;
-  /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
-  readonly generation: number;
-  /** Every event up to this counter is settled (needs no further delivery) or does not match the filter. */
-  readonly position: number;
-  /** Settled ranges after `position`, sorted and disjoint. */
-  readonly settled: readonly CounterRange[];
-  /** Ordering keys with unsettled events before `position`, each with its own cursor. Requires cluster version 4. */
-  readonly deferred?: readonly NamespaceCursor[];
-  /** While set, nothing is delivered, but consumers keep their leases. Requires cluster version 4. */
-  readonly isPaused?: boolean;
-  /** @internal The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
-  readonly start?: number;
-  /** @internal */
-  readonly ledger?: FilterLedger;
-  /** @internal */
-  readonly known?: KnownDefinitions;
-  readonly failed: readonly FailedEvent[];
-  readonly acknowledged: number;
-  /** The number of events that are currently parked. The stream holds a copy of each. */
-  readonly parked: number;
-  /** Counter ranges whose copies are no longer parked, because they were replayed or dropped. Sorted and disjoint. */
-  readonly unparked: readonly CounterRange[];
-  /** The counters of the parked copies whose events are being replayed. */
-  readonly replays: readonly CounterRange[];
-  /** The number of events being replayed. */
-  readonly replaying: number;
-  /** The number of failed attempts that were followed by a redelivery. */
-  readonly redelivered: number;
-  /** The number of events that retention removed before they were settled. */
-  readonly skipped: number;
-  /** @internal When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
-  readonly skippedMs?: number;
-  /** @internal */
-  readonly rateUsage?: RateUsage;
-}
+  type ConsumerGroup,
+  type FailedEvent,
+  type GroupSettings,
+  groupKey,
+  isWebhook,
+  settledThrough,
+  type WebhookGroup,
+} from './group-state.js';
+import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
+import { usageAfter } from './rate-usage.js';
+import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.js';
 
 /** A consumer group with its long lists as trees, so that a progress update need not copy them. */
 interface StoredGroup extends Omit<ConsumerGroup, 'settled' | 'failed'> {
   readonly settled: RangeTree;
   readonly failed: CounterTree<FailedEvent>;
-}
-
-/** A consumer group whose events the stream's leader sends to a URL. */
-export type WebhookGroup = ConsumerGroup & { readonly webhook: Webhook };
-
-export function isWebhook(group: ConsumerGroup): group is WebhookGroup {
-  return group.webhook !== undefined;
-}
-
-/** Replays or drops parked events. */
-export interface Unparking {
-  /** Counter ranges that cover the copies of these events and no other parked copies. */
-  readonly copies: readonly CounterRange[];
-  readonly count: number;
-  /** The number of other parked events whose copies retention has removed. */
-  readonly lost: number;
-  /** Whether the events are redelivered rather than dropped. */
-  readonly isReplay: boolean;
-}
-
-/** The outcomes of deliveries since the previous progress update. */
-export interface GroupProgress {
-  readonly group: string;
-  readonly generation: number;
-  readonly position: number;
-  readonly settled: readonly CounterRange[];
-  readonly failed: readonly FailedEvent[];
-  readonly acknowledged: number;
-  readonly parked: number;
-  readonly skipped: number;
-  /** The counters of the parked copies whose replayed events are now settled. */
-  readonly replayed?: readonly CounterRange[];
-  /**
-   * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
-   * deletes the cursor if its counter is 0.
-   */
-  readonly deferred?: readonly NamespaceCursor[];
-  /** @internal Settled events that go to the ledger, because they were in flight when it changed. */
-  readonly detached?: readonly CounterRange[];
-  /** @internal The number of entries in `failed` that only postpone their events. */
-  readonly postponed?: number;
-  /** @internal */
-  readonly skippedMs?: number;
-  /** @internal */
-  readonly rateUsage?: RateUsage;
-  readonly unparking?: Unparking;
-  readonly reports?: readonly AttemptReport[];
-  /** @internal Replaces all other fields if `group` is empty. */
-  readonly projection?: SharedCheckpoint;
-}
-
-/** A change to a consumer group's ledger. It refers to the progress at the time when its record is applied. */
-export interface LedgerChange {
-  /** Records which events of these patterns are settled. */
-  readonly keep?: NamespacePatterns;
-  readonly missed?: LedgerSpan | 'reopen' | 'drop';
-  /** Discards the settled ranges and the cursors, and continues from this position or the first unsettled event. */
-  readonly rewindTo?: number;
-}
-
-/** The content of a `group` record. */
-export type GroupChange =
-  /** Creates a consumer group. Ignored if the name is taken. */
-  | {
-      readonly action: 'create';
-      readonly name: string;
-      readonly settings: GroupSettings;
-      readonly position: number;
-      readonly webhook?: Webhook;
-      readonly limitedTo?: readonly string[];
-      /** @internal */
-      readonly grows?: boolean;
-      /** @internal */
-      readonly start?: number;
-      /** @internal */
-      readonly known?: KnownDefinitions;
-    }
-  /** Updates a consumer group. Omitted fields are unchanged. */
-  | {
-      readonly action: 'set';
-      readonly name: string;
-      readonly settings?: GroupSettings;
-      /**
-       * Only applied together with `settings`. If `settings` is given and this field is absent, the stored value is
-       * removed.
-       */
-      readonly limitedTo?: readonly string[];
-      readonly webhook?: Partial<Webhook>;
-      readonly isPaused?: boolean;
-      /** @internal */
-      readonly known?: KnownDefinitions;
-      /** @internal Ignored unless the consumer group still has this generation. */
-      readonly ledger?: LedgerChange & { readonly generation: number };
-      /** @internal See {@link ERROR_ERASURE_MARK}. */
-      readonly erasesErrors?: true;
-    }
-  | {
-      readonly action: 'reset';
-      readonly name: string;
-      readonly position: number;
-      /** @internal */
-      readonly start?: number;
-    }
-  | { readonly action: 'delete'; readonly name: string };
-
-/**
- * The erasures after this record also remove the errors of webhook attempts. Requires cluster version 7. It changes no
- * consumer group, so the backup command of an earlier release skips it, whereas it would reject a new erasure field.
- */
-export const ERROR_ERASURE_MARK: GroupChange = { action: 'set', name: '', erasesErrors: true };
-
-const ACTIONS: ReadonlySet<string> = new Set(['create', 'set', 'reset', 'delete']);
-
-export function encodeGroupChange(change: GroupChange): Uint8Array {
-  return encodeContent(change);
-}
-
-export function decodeGroupChange(payload: Uint8Array): GroupChange {
-  const change = decodeContent<GroupChange>('a group record', payload);
-  if (ACTIONS.has(change.action)) return change;
-  throw unknownContent(`a group record with the action ${JSON.stringify(change.action)}`);
-}
-
-export function encodeProgress(progress: GroupProgress): Uint8Array {
-  return encodeContent(progress);
-}
-
-export function decodeProgress(payload: Uint8Array): GroupProgress {
-  return decodeContent<GroupProgress>('the progress of a group', payload);
-}
-
-/** Consumer group names are case-insensitive. */
-export function groupKey(name: string): string {
-  return name.toLowerCase();
 }
 
 /** The replicated state of all consumer groups of a stream. */
@@ -523,11 +314,6 @@ function withCompactLedger(group: StoredGroup): StoredGroup {
   return withLedger(group, compacted(ledger, settings.filter, settledThrough(group)));
 }
 
-/** No event up to this counter is unsettled, not even one with a deferred key. */
-function settledThrough({ position, deferred = [] }: Pick<ConsumerGroup, 'position' | 'deferred'>): number {
-  return deferred.reduce((least, [, cursor]) => Math.min(least, cursor - 1), position);
-}
-
 /** Applies a `set` change. Resuming a webhook resets the attempts of the event that paused it. */
 function changed(
   group: StoredGroup,
@@ -582,19 +368,6 @@ function parkedAfter(
 }
 
 const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };
-
-/**
- * Returns the consumer group's lag: the number of retained events from the first unsettled event on, whether or not
- * they match the filter, plus the events being replayed.
- */
-export function lagOf(group: ConsumerGroup, ancestry: Ancestry, [first, last]: CounterRange): number {
-  return ancestry.count(Math.max(settledThrough(group) + 1, first), last) + group.replaying;
-}
-
-/** The number of unsettled events with at least one failed attempt. */
-export function failingCountOf({ failed }: ConsumerGroup): number {
-  return failed.filter(([, attempts]) => attempts > 0).length;
-}
 
 const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
 

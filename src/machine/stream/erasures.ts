@@ -2,7 +2,7 @@ import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from
 import type { ScheduleKey } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command, Decision } from '../state-machine.js';
-import type { GroupProgress } from './consumer-groups.js';
+import type { GroupProgress } from './group-records.js';
 import { hasNames } from './namespace-cursors.js';
 import type { RecurringErasure } from './recurring.js';
 import { purgedReport } from './webhooks.js';

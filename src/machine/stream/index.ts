@@ -11,6 +11,8 @@ export * from './definitions.js';
 export * from './erasure-list.js';
 export * from './erasures.js';
 export * from './filter-ledger.js';
+export * from './group-records.js';
+export * from './group-state.js';
 export { OutdatedGuard } from './guards.js';
 export * from './imports.js';
 export type { BatchBody, KnownBatch } from './known-batches.js';

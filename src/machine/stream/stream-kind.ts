@@ -23,8 +23,9 @@ import {
 } from '../../event/index.js';
 import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition } from '../state-machine.js';
 import type { AppendCommand, Guard, Progress, StreamCommand } from './commands.js';
-import { type ConsumerGroups, groupKey } from './consumer-groups.js';
+import type { ConsumerGroups } from './consumer-groups.js';
 import { ErasureAdmission, type ErasureCommand } from './erasures.js';
+import { groupKey } from './group-state.js';
 import { GuardAdmission } from './guards.js';
 import { ImportAdmission } from './imports.js';
 import { KeyAdmission, type KeyState } from './key-admission.js';

@@ -31,15 +31,11 @@ import {
   plainSettings,
   type StreamSettings,
 } from './commands.js';
-import {
-  type ConsumerGroup,
-  ConsumerGroups,
-  decodeGroupChange,
-  decodeProgress,
-  type GroupProgress,
-} from './consumer-groups.js';
+import { ConsumerGroups } from './consumer-groups.js';
 import { type Definition, decodeDefinitions, mergedDefinitions } from './definitions.js';
 import { decodeErasure } from './erasures.js';
+import { decodeGroupChange, decodeProgress, type GroupProgress } from './group-records.js';
+import type { ConsumerGroup } from './group-state.js';
 import { importsAfter, type NamedImport } from './imports.js';
 import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
