@@ -5,6 +5,7 @@ import {
   errorFromRecord,
   FlotillaError,
   type GroupId,
+  ignoreFailure,
   LIMITS,
   logIndex,
   present,
@@ -254,7 +255,7 @@ export class OutboundStreams {
       if (this.awaited === 0) onAccepted();
     };
     // Use `ended` to detect the end, because it does not wait for buffered responses.
-    stream.receive(take).catch(() => undefined);
+    stream.receive(take).catch(ignoreFailure);
     void stream.ended.then((failure) => onEnd(handshake.isProved ? failure : unproved(failure)));
   }
 }

@@ -1,5 +1,5 @@
 import { withTimeout } from '../async/index.js';
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS } from '../base/index.js';
 import { type AppendCondition, type LastEvent, matchesItems } from '../event/index.js';
 import type { Clock } from '../raft-group/index.js';
 
@@ -63,7 +63,7 @@ export class CommandTurns {
       isReserved = this.reserve(command, request.commandId, request.durationMs);
       if (!isReserved) throw error;
       // The next attempt must see the rivals that were already in flight.
-      await withTimeout(LIMITS.commandTurnMs, Promise.allSettled([this.options.whenReadable()]), this.options.clock);
+      await withTimeout(LIMITS.commandTurnMs, this.options.whenReadable().catch(ignoreFailure), this.options.clock);
       throw new FlotillaError(error.code, error.message, { reason: 'TURN_RESERVED' });
     } finally {
       if (!isReserved) this.end(request.commandId);

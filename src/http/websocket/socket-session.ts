@@ -2,6 +2,7 @@ import {
   type Caller,
   type ErrorCode,
   FlotillaError,
+  ignoreFailure,
   invalidArgument,
   LIMITS,
   UNAUTHENTICATED_CALLER,
@@ -86,7 +87,7 @@ export class SocketSession {
     this.options = options;
     this.caller = options.caller;
     // Avoids an unhandled rejection after the connection has ended.
-    this.failed.catch(() => undefined);
+    this.failed.catch(ignoreFailure);
   }
 
   /** Resolves when the connection has ended. Rejects with CANCELLED if it broke, or with an internal error. */

@@ -1,5 +1,5 @@
 import type { BackupSource, SourcePart } from '../../backup/index.js';
-import { type ActorId, FlotillaError, type GroupId, toFlotillaError } from '../../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, ignoreFailure, toFlotillaError } from '../../base/index.js';
 import type { LogPart, ReplicaHead } from '../../service/index.js';
 import { type LogTail, openRecord } from '../../wire/index.js';
 import type { BackupParts } from './backup-parts.js';
@@ -64,6 +64,7 @@ export class ClusterLogs {
         }
         return;
       } catch (error) {
+        ignoreFailure(error);
         if (hasStarted) failures.length = 0;
         const failure = toFlotillaError(error);
         const isExpected = this.isFinal() && (actor !== cluster.group.self || failure.retryable);

@@ -92,7 +92,7 @@ export class MemberSession {
   constructor(options: MemberSessionOptions) {
     this.options = options;
     // Avoid an unhandled rejection if the consumer has already left.
-    this.over.catch(() => undefined);
+    this.over.catch(ignoreFailure);
   }
 
   async run(): Promise<void> {

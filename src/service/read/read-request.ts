@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
-import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
+import { ignoreFailure, invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
 import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { ListenerDelivery, Stream } from '../../stream/index.js';
@@ -316,12 +316,12 @@ export async function* pulled<Part>(
   };
   // Parts that were sent before a failure are yielded before it is thrown.
   const running = run(sink, ended).finally(() => parts.end());
-  running.catch(() => undefined);
+  running.catch(ignoreFailure);
   try {
     yield* parts;
     await running;
   } finally {
     left.abort();
-    await running.catch(() => undefined);
+    await running.catch(ignoreFailure);
   }
 }

@@ -1,4 +1,4 @@
-import { type ActorId, type Caller, FlotillaError, type LogIndex } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { type Operation, requirementOf } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -190,7 +190,7 @@ export class Dispatcher {
       const done = (await this.forward(remoteLeader(target, context.caller), operation, context, request)) as Done;
       // Wait for the local apply, so that the next request to this node sees the change. The wait fails only if this
       // replica has stopped. It then serves no reads, and the leader's response is still valid.
-      if (operation.effect !== 'read') await Promise.allSettled([group.state.reachedByProposal(done.appliedIndex)]);
+      if (operation.effect !== 'read') await group.state.reachedByProposal(done.appliedIndex).catch(ignoreFailure);
       return done.answer;
     });
     return { answer, appliedIndex: group.state.appliedIndex };

@@ -78,6 +78,7 @@ export class RelayedProducer {
         return onAnswer(answer);
       });
     } catch (error) {
+      ignoreFailure(error);
       reason = error;
     }
     this.isOver = true;

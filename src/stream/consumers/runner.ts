@@ -96,7 +96,10 @@ export class Runner {
       if (options.activeVersion.has(FEATURES.lossTimes)) progress.skippedMs = this.losses.skippedMs;
     };
     const shared = { progress, dispatcher, signal: this.ending.signal, plan };
-    const onReadFailed = (error: unknown): void => this.stop(toFlotillaError(error));
+    const onReadFailed = (error: unknown): void => {
+      this.stop(toFlotillaError(error));
+      ignoreFailure(error);
+    };
     this.workingSet = new WorkingSet({ source: options, onReadFailed, dispatch: () => this.dispatch(), ...shared });
     this.settlements = new Settlements({
       groupName: group.name,

@@ -362,7 +362,7 @@ export class WorkingSet {
     };
     this.positionTimer = this.source.clock.after(LIMITS.groupPositionMs, () => {
       if (!this.progress.isAheadOfLog) again();
-      else void this.progress.flush().then(again, again);
+      else void this.progress.flush().catch(ignoreFailure).then(again);
     });
   }
 }
