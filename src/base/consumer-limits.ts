@@ -16,6 +16,8 @@ export const CONSUMER_LIMITS = {
   groupRateMax: 1_000_000,
   /** A rate limit with a period up to this length is not replicated. A new leader waits for one period instead. */
   shortRatePeriodMs: 1000,
+  /** The replayed events of one consumer group that retention removes in one step. */
+  expiringReplays: 16_384,
   /** How long the reserved slots of a rate limit can be used. */
   rateReservationMs: 1000,
   /** How long an event may wait for a pause or behind a postponed job before its consumer group counts as stalled. */

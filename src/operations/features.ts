@@ -221,6 +221,7 @@ export const FEATURES = {
   // Release 0.5.0
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
   deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
+  expiringReplays: { version: VERSION_7, name: 'recording the replayed events that retention deletes' },
   lossTimes: { version: VERSION_7, name: 'recording when a consumer group lost events to retention' },
   rateUsage: { version: VERSION_7, name: 'recording the used slots of a rate limit' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },

@@ -18,9 +18,9 @@ interface Applied {
 }
 
 interface Removal {
-  /** Lowers the first retained counter, so that no pending scheduled event is removed. */
+  /** Lowers the first retained counter, so that no pending scheduled event or unrecorded replay is removed. */
   firstToKeep(wanted: number): Promise<number>;
-  /** The counter at which {@link firstToKeep} would stop, if any. It does not report that retention is held. */
+  /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
   removeBefore(begin: LogBegin): Promise<void>;
 }

@@ -194,7 +194,7 @@ export class Stream {
     const scheduler = new Scheduler(options, this, appendUpdate);
     this.schedule = scheduler;
     const retention = new Retention(options, {
-      firstToKeep: (wanted) => scheduler.firstToKeep(wanted),
+      firstToKeep: async (wanted) => await consumers.firstToKeep(await scheduler.firstToKeep(wanted)),
       oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
       removeBefore: async (begin) => {
         await this.projectionMonitor.recordIdle(begin.firstCounter);

@@ -136,6 +136,10 @@ export class ConsumerGroups {
       });
     } else if (group === undefined) {
       // Another client deleted the consumer group in the meantime.
+    } else if (change.action === 'set' && change.expiring !== undefined) {
+      const added = change.expiring.filter((copy) => isIn(group.replays, copy));
+      const all = [...new Set(added.concat(group.expiring ?? []))].sort((left, right) => left - right);
+      this.groups.set(key, withExpiring(group, all));
     } else if (change.action === 'set') {
       const { ledger, known, isPaused } = change;
       const moved =
@@ -145,7 +149,7 @@ export class ConsumerGroups {
       const next = { ...withPause(withOrigin(moved, change), isPaused), ...changed(group, change) };
       this.groups.set(key, withCompactLedger(known === undefined ? next : { ...next, known }));
     } else if (change.action === 'reset') {
-      const { start: _, ledger: __, ...kept } = withCursors(group, []);
+      const { start: _, ledger: __, ...kept } = withExpiring(withCursors(group, []), []);
       const { position, start } = change;
       this.groups.set(key, { ...kept, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
@@ -182,7 +186,7 @@ export class ConsumerGroups {
       next.rateUsage = usageAfter(group.rateUsage, rateUsage, group.settings.rateLimit?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
-    this.groups.set(key, withCompactLedger(next));
+    this.groups.set(key, withCompactLedger(withoutEndedReplays(next, progress)));
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
@@ -347,6 +351,17 @@ function withPause({ isPaused: before, ...group }: StoredGroup, isPaused = befor
 
 function withCursors({ deferred: _, ...group }: StoredGroup, deferred: readonly NamespaceCursor[]): StoredGroup {
   return deferred.length === 0 ? group : { ...group, deferred };
+}
+
+function withExpiring({ expiring: _, ...group }: StoredGroup, expiring: readonly number[]): StoredGroup {
+  return expiring.length === 0 ? group : { ...group, expiring };
+}
+
+function withoutEndedReplays(group: StoredGroup, progress: Pick<GroupProgress, 'replayed' | 'expired'>): StoredGroup {
+  if (group.expiring === undefined) return group;
+  const [settled, counted] = [mergeRanges(progress.replayed ?? []), new Set(progress.expired)];
+  const left = group.expiring.filter((copy) => !isIn(settled, copy) && !counted.has(copy));
+  return withExpiring(group, left);
 }
 
 type NewGeneration = Pick<StoredGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;

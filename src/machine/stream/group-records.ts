@@ -31,6 +31,8 @@ export interface GroupProgress {
   readonly skipped: number;
   /** The counters of the parked copies whose replayed events are now settled. */
   readonly replayed?: readonly CounterRange[];
+  /** @internal The counters of the replayed copies that `skipped` includes. */
+  readonly expired?: readonly number[];
   /**
    * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
    * deletes the cursor if its counter is 0.
@@ -92,6 +94,8 @@ export type GroupChange =
       readonly known?: KnownDefinitions;
       /** @internal Ignored unless the consumer group still has this generation. */
       readonly ledger?: LedgerChange & { readonly generation: number };
+      /** @internal Adds to the state's field of this name, except for copies that are no longer being replayed. */
+      readonly expiring?: readonly number[];
       /** @internal See {@link ERROR_ERASURE_MARK}. */
       readonly erasesErrors?: true;
     }

@@ -62,6 +62,11 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly replays: readonly CounterRange[];
   /** The number of events being replayed. */
   readonly replaying: number;
+  /**
+   * @internal The counters of replayed copies that retention has removed or is about to, ascending. Each stays until
+   * its event is settled or counted as skipped. Requires cluster version 7.
+   */
+  readonly expiring?: readonly number[];
   /** The number of failed attempts that were followed by a redelivery. */
   readonly redelivered: number;
   /** The number of events that retention removed before they were settled. */
@@ -100,4 +105,9 @@ export function lagOf(group: ConsumerGroup, ancestry: Ancestry, [first, last]: C
 /** The number of unsettled events with at least one failed attempt. */
 export function failingCountOf({ failed }: ConsumerGroup): number {
   return failed.filter(([, attempts]) => attempts > 0).length;
+}
+
+/** The replayed copies that retention has removed, but that `skipped` does not include yet. */
+export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter: number): number[] {
+  return expiring.filter((copy) => copy < firstCounter);
 }

@@ -23,6 +23,7 @@ import type { EventIndex } from '../event-index/index.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
+import { recordExpiringReplays } from './expiring-replays.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './local-group.js';
@@ -113,30 +114,36 @@ export class Consumers {
     return healthOf({ group: state, stats, waits, incarnation: group.incarnation, maxAgeMs, clock });
   }
 
+  /** @internal Lowers the first retained counter, so that no replayed job is removed without a record of it. */
+  async firstToKeep(wanted: number): Promise<number> {
+    if (!this.options.activeVersion.has(FEATURES.expiringReplays)) return wanted;
+    return await recordExpiringReplays(this.log, wanted);
+  }
+
   /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
   async removing(firstKept: number, remove: () => Promise<unknown>): Promise<void> {
     const { group, clock } = this.options;
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
-    const all = (): readonly ConsumerGroup[] => group.state.machine.groups.all();
-    // The removal drops expired replays from the state, so their consumer groups must be found before it.
-    const replaying = new Set(
-      all().flatMap(({ name, replays }) => (replays.some(([at]) => at < firstKept) ? name : [])),
-    );
     const lagging = (): ConsumerGroup[] =>
-      all().filter(({ name, position, deferred }) => position < firstKept - 1 || deferred || replaying.has(name));
+      group.state.machine.groups.all().filter(({ position, deferred, expiring }) => position < firstKept - 1 || deferred || expiring);
     for (const state of lagging())
       await this.localOf(state)
         .skipsOf(state)
         .prepare(state, firstKept, () => clock.nowMs() < untilMs);
-    await remove();
+    await this.unparks.run(async () => {
+      // More events may have been replayed meanwhile. If they are too many, their record triggers another check.
+      if ((await this.firstToKeep(firstKept)) === firstKept) await remove();
+    });
     // Start a runner to commit the count of skipped events. If the stream has `maxBytes`, that write could make
-    // retention remove more events, so wait until a consumer joins instead.
-    const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
+    // retention remove more events, so wait until a consumer joins or the state has grown large.
+    const mayWrite = ({ expiring = [] }: ConsumerGroup): boolean =>
+      group.isEstablishedLeader &&
+      (group.state.machine.settings?.maxBytes === undefined || expiring.length >= LIMITS.expiringReplays);
     for (const state of lagging()) {
       const local = this.localOf(state);
       if (local.runner !== undefined) continue;
       local.skipsOf(state).whileIdle();
-      if (mayWrite && !local.isWriting && this.regrouping?.name !== state.name) this.startRunner(state);
+      if (mayWrite(state) && !local.isWriting && this.regrouping?.name !== state.name) this.startRunner(state);
     }
   }
 

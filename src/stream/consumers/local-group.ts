@@ -1,6 +1,6 @@
 import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import { areSameRules } from '../../event/index.js';
-import { type ConsumerGroup, type GroupSettings, lagOf } from '../../machine/stream/index.js';
+import { type ConsumerGroup, expiredReplaysOf, type GroupSettings, lagOf } from '../../machine/stream/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
 import { Backlog } from './backlog.js';
@@ -75,7 +75,8 @@ export class LocalGroup {
 
   runnerStats(state: ConsumerGroup): RunnerStats {
     if (this.runner !== undefined) return this.runner.stats;
-    return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + this.skipsOf(state).whileIdle() };
+    const expired = expiredReplaysOf(state, firstOf(this.options.group).firstCounter).length;
+    return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + expired + this.skipsOf(state).whileIdle() };
   }
 
   skipsOf(state: ConsumerGroup): SkipCount {

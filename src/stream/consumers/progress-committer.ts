@@ -50,12 +50,14 @@ interface Pass {
   readonly cursors?: readonly NamespaceCursor[];
   /** Ranges of parked copies that will not be replayed. */
   readonly replayed?: readonly CounterRange[];
+  /** The counters of the replayed copies that `skipped` includes. */
+  readonly expired?: readonly number[];
   readonly skipped?: number;
 }
 
 type Passed = Required<Omit<Pass, 'events'>>;
 
-const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], skipped: 0 };
+const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], expired: [], skipped: 0 };
 const PASSES_MAX = 256;
 /**
  * Once an event had to wait for a deferred acknowledgement, this many writes join the very next append. If that append
@@ -155,13 +157,13 @@ export class ProgressCommitter {
   }
 
   /** Adds progress to the next entry. */
-  pass({ events = [], gaps = [], cursors = [], replayed = [], skipped = 0 }: Pass): void {
+  pass({ events = [], gaps = [], cursors = [], replayed = [], expired = [], skipped = 0 }: Pass): void {
     const ranges = rangesOf(events);
     this.closed(ranges, events.length);
     if (ranges.length + gaps.length + cursors.length + replayed.length + skipped === 0) return;
     this.totalSkipped += skipped;
     if (skipped > 0) this.onSkipped?.();
-    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, skipped });
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, skipped });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
 
@@ -297,6 +299,7 @@ export class ProgressCommitter {
         ([, last]) => last > position,
       ),
       ...(replayed.length === 0 ? {} : { replayed }),
+      ...(passed.expired.length > 0 && { expired: passed.expired }),
       failed: changes.flatMap(({ failed }) => failed),
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
@@ -324,6 +327,7 @@ function merged(passes: readonly Passed[]): Passed {
     gaps: mergeRanges(passes.flatMap(({ gaps }) => gaps)),
     cursors: passes.flatMap(({ cursors }) => cursors),
     replayed: passes.flatMap(({ replayed }) => replayed),
+    expired: passes.flatMap(({ expired }) => expired),
     skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
   };
 }

@@ -376,7 +376,7 @@ export class GroupReadAhead {
     const { firstCounter } = firstOf(log.group);
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
-    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key), this.replays.seen);
+    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
     // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
     // it again.
     if (this.feed.through < firstCounter - 1) {
@@ -385,6 +385,8 @@ export class GroupReadAhead {
     }
     this.feed.skipRemoved();
     progress.read([], this.feed.through, skipped);
+    const expired = this.replays.takeExpired();
+    progress.pass({ expired, skipped: expired.length });
     onRemoved(firstCounter);
   }
 }

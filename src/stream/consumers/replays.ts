@@ -1,6 +1,6 @@
 import type { Event } from '../../event/index.js';
 import { parkedEventOf } from '../../event/index.js';
-import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
+import { type CounterRange, expiredReplaysOf, isIn, mergeRanges, without } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
 import type { ScannedLog } from './log-scan.js';
 import { parkedCopies } from './parked.js';
@@ -17,13 +17,14 @@ export class Replays {
   private readonly log: ScannedLog;
   private readonly name: string;
   /** The counter ranges that have been scanned. */
-  seen: readonly CounterRange[] = [];
+  private seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
   /**
    * The ends of replay ranges whose last parked copies were erased. They must be settled separately, because no
    * replayed event covers them.
    */
   private readonly erased: CounterRange[] = [];
+  private readonly expired: number[] = [];
 
   constructor(log: ScannedLog, name: string) {
     this.log = log;
@@ -41,6 +42,8 @@ export class Replays {
       if (this.walk === undefined) return [];
       const { range, pages } = this.walk;
       const page = await pages.next();
+      // Otherwise the range of the next replay would settle the copies that were removed during the read.
+      this.noteExpired();
       if (page.done === true) {
         // A restored log can hold erased copies without an erasure record.
         if (range[1] >= firstOf(this.log.group).firstCounter) this.erased.push(...without([range], this.seen));
@@ -48,13 +51,28 @@ export class Replays {
         this.walk = undefined;
         continue;
       }
-      const replays = this.replaysIn(page.value, range);
+      const unseen = page.value.filter(({ id }) => !isIn(this.seen, id.counter));
+      const replays = this.replaysIn(unseen, range);
       if (replays.length > 0) return replays;
     }
   }
 
   takeErased(): CounterRange[] {
     return this.erased.splice(0);
+  }
+
+  /** Returns the counters of the copies that retention removed before they were read, each one once. */
+  takeExpired(): number[] {
+    this.noteExpired();
+    return this.expired.splice(0);
+  }
+
+  private noteExpired(): void {
+    const group = this.log.group.state.machine.groups.get(this.name);
+    if (group?.expiring === undefined) return;
+    const { firstCounter } = firstOf(this.log.group);
+    for (const copy of expiredReplaysOf(group, firstCounter)) if (!isIn(this.seen, copy)) this.expired.push(copy);
+    this.note([0, firstCounter - 1]);
   }
 
   private unseen(): CounterRange | undefined {

@@ -1,14 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { DEFAULT_GLOB, isQuery } from '../../event/index.js';
-import {
-  type Ancestry,
-  type ConsumerGroup,
-  type CounterRange,
-  isIn,
-  type StoredFilter,
-} from '../../machine/stream/index.js';
+import type { Ancestry, ConsumerGroup, StoredFilter } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
-import { parkedNamespaces } from './parked.js';
 import { openFilter } from './selected.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
@@ -34,8 +27,6 @@ export class SkipCount {
   private readonly log: CountedLog;
   private readonly name: string;
   private preview: Preview | undefined;
-  /** The counters of the replayed copies that retention is about to remove, or that it removed since the last count. */
-  private replays: number[] = [];
   /** Removed events before this counter have been counted. */
   private next = 1;
   /** The number of skipped events not yet added to the consumer group's progress. */
@@ -48,27 +39,6 @@ export class SkipCount {
 
   /** Reads the events before `firstKept`, for as long as `hasTime` allows. */
   async prepare(group: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
-    try {
-      await this.previewReplays(group, firstKept, hasTime);
-      await this.previewUnsettled(group, firstKept, hasTime);
-    } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
-    }
-  }
-
-  /** A removed replay leaves no trace in the replicated state, so this reads until it has found at least one. */
-  private async previewReplays({ replays }: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
-    const { firstCounter } = firstOf(this.log.group);
-    this.replays = this.replays.filter((counter) => counter < firstCounter);
-    const [first, last] = [replays[0]?.[0] ?? firstKept, Math.min(replays.at(-1)?.[1] ?? 0, firstKept - 1)];
-    if (first > last) return;
-    await scanToCount(this.log, { namespaces: parkedNamespaces(this.name) }, [first, last], ({ events }) => {
-      for (const { id } of events) if (isIn(replays, id.counter)) this.replays.push(id.counter);
-      return this.replays.length === 0 || hasTime();
-    });
-  }
-
-  private async previewUnsettled(group: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
     const { firstCounter } = firstOf(this.log.group);
     const set = EventSet.unsettled(group, firstCounter, firstKept - 1);
     const [range] = set.extent;
@@ -78,15 +48,19 @@ export class SkipCount {
     const firstDeferred = Math.min(...set.cursors.values());
     const preview: Preview = { counters: new Map(), first: firstCounter, firstDeferred, through: range[0] - 1 };
     this.preview = preview;
-    await scanToCount(this.log, openFilter(group), [range[0], set.end], ({ events, through }) => {
-      for (const event of events.filter((each) => set.has(each))) {
-        const { id } = event;
-        const key = set.deferredKeyOf(event) ?? '';
-        if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
-      }
-      preview.through = through;
-      return hasTime();
-    });
+    try {
+      await scanToCount(this.log, openFilter(group), [range[0], set.end], ({ events, through }) => {
+        for (const event of events.filter((each) => set.has(each))) {
+          const { id } = event;
+          const key = set.deferredKeyOf(event) ?? '';
+          if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
+        }
+        preview.through = through;
+        return hasTime();
+      });
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
   }
 
   /** Call when a runner stops, because skips that it has not committed must be counted again. */
@@ -103,13 +77,9 @@ export class SkipCount {
 
   /**
    * Returns the number of events skipped since the last call. Excludes events that the runner has already read
-   * according to its cursors and `readReplays`.
+   * according to its cursors.
    */
-  take(
-    feedThrough: number,
-    nextOf: (namespace: string) => number | undefined,
-    readReplays: readonly CounterRange[] = [],
-  ): number {
+  take(feedThrough: number, nextOf: (namespace: string) => number | undefined): number {
     const { firstCounter } = firstOf(this.log.group);
     const { groups, ancestry } = this.log.group.state.machine;
     const group = groups.get(this.name);
@@ -130,8 +100,6 @@ export class SkipCount {
       const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
       count += each.filter((counter) => counter >= next && counter < firstCounter).length;
     }
-    count += this.replays.filter((counter) => counter < firstCounter && !isIn(readReplays, counter)).length;
-    this.replays = this.replays.filter((counter) => counter >= firstCounter);
     if (first < firstCounter) this.preview = undefined;
     this.next = firstCounter;
     return count;

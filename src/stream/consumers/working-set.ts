@@ -1,6 +1,7 @@
 import { withTimeout } from '../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS } from '../../base/index.js';
 import type { ConsumerGroup, CounterRange } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { Backoffs } from './backoffs.js';
@@ -310,7 +311,9 @@ export class WorkingSet {
    * feed reads takes its place.
    */
   private endCarried(open: OpenEvent, isSettled: boolean): void {
-    if (this.carried.end(open, isSettled).isLost) {
+    // The new feed counts a removed replay if the state lists it.
+    const isListed = open.copies !== undefined && this.source.activeVersion.has(FEATURES.expiringReplays);
+    if (this.carried.end(open, isSettled).isLost && !isListed) {
       this.progress.pass({ gaps: [[open.key, open.key]], skipped: 1 });
       this.commitSkips();
     }
@@ -338,18 +341,25 @@ export class WorkingSet {
 
   private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
     const events = heads.concat(waiting);
-    // Replays that retention has removed need no progress entry, because the state machine drops them itself.
+    // The state machine itself drops the ranges of replays that retention has removed.
     const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
-    this.progress.pass({ events, replayed, skipped: isLoss ? events.length : 0 });
+    const expired = isLoss && this.expiringCount > 0 ? events.flatMap(({ copies, key }) => (copies ? key : [])) : [];
+    this.progress.pass({ events, replayed, expired, skipped: isLoss ? events.length : 0 });
     for (const open of waiting) open.moveTo('closed');
     this.readAhead.closed(waiting);
     this.close(heads);
     this.commitSkips();
   }
 
+  private get expiringCount(): number {
+    const { log, group } = this.source;
+    return log.group.state.machine.groups.get(group.name)?.expiring?.length ?? 0;
+  }
+
   private commitSkips(): void {
-    // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.
-    if (this.progress.hasUncommittedPasses && this.source.log.group.state.machine.settings?.maxBytes === undefined)
+    // Progress counts toward `maxBytes`, so writing it every time could remove more events, in an endless loop.
+    const mayWrite = this.source.log.group.state.machine.settings?.maxBytes === undefined;
+    if (this.progress.hasUncommittedPasses && (mayWrite || this.expiringCount >= LIMITS.expiringReplays))
       this.progress.flush().catch(ignoreFailure);
   }
 

@@ -16,6 +16,7 @@ const DAILY_LIMIT = 6;
 interface Plan {
   readonly namespace: string;
   readonly expiresMs: number;
+  isReplay?: true;
   dueMs: number;
   outcome?: 'handled' | 'parked';
 }
@@ -43,6 +44,10 @@ class Model {
     });
   }
 
+  replay(numbers: readonly number[]): void {
+    for (const number of numbers) Object.assign(this.plans[number], { outcome: undefined, isReplay: true });
+  }
+
   count(outcome: Plan['outcome']): number {
     return this.plans.filter((plan) => plan.outcome === outcome).length;
   }
@@ -50,7 +55,10 @@ class Model {
   async handle(delivery: Delivery): Promise<void> {
     const [number, nowMs] = [Number(delivery.event.text()), this.now()];
     const plan = present(this.plans[number], 'the job was planned');
-    const earlier = this.plans.slice(0, number).filter(({ namespace }) => namespace === plan.namespace);
+    // A replay has lost its place in the order.
+    const earlier = this.plans
+      .slice(0, plan.isReplay ? 0 : number)
+      .filter(({ namespace, isReplay }) => namespace === plan.namespace && !isReplay);
     const broken = {
       'runs again': plan.outcome !== undefined,
       'runs early': nowMs < plan.dueMs,
@@ -66,39 +74,59 @@ class Model {
       plan.dueMs = nowMs + afterMs;
       return await delivery[choice === 1 ? 'retry' : 'postpone']({ afterMs });
     }
-    plan.outcome = choice === 4 ? 'parked' : 'handled';
-    if (choice === 4) await delivery.park('invalid');
+    plan.outcome = choice <= 6 ? 'parked' : 'handled';
+    if (plan.outcome === 'parked') await delivery.park('invalid');
   }
 }
 
-for (let seed = 1; seed <= scaled(2, 20); seed++)
+for (let seed = 1; seed <= scaled(3, 20); seed++)
   test(`over months, every job is handled, parked or reported as expired (seed ${seed})`, async (context) => {
     const warnings = captureCodedWarnings(context);
     await using cluster = await startTestCluster({ nodes: seed % 2 === 0 ? 3 : 1 });
     const { client } = cluster;
     const model = new Model(seed, () => cluster.now());
-    await client.setStream({ maxAgeMs: MAX_AGE_MS });
+    // With a limit of bytes, the leader does not commit a loss at once.
+    await client.setStream({ maxAgeMs: MAX_AGE_MS, ...(seed % 3 === 0 && { maxBytes: 2 ** 30 }) });
     const rateLimit = { max: DAILY_LIMIT, perMs: DAY_MS };
     const group = client.group('g', { glob: '/*', rateLimit, backoffMs: 5 * HOUR_MS, backoffMaxMs: DAY_MS });
     await group.create();
     const stop = new AbortController();
     const worker = group.run((job) => model.handle(job), { signal: stop.signal, onFailure: () => undefined });
+    const replay = async (): Promise<number> => {
+      const parked = [];
+      for await (const each of group.parked()) parked.push(each);
+      model.replay(parked.map(({ event }) => Number(event.text())));
+      return parked.length && (await group.replayParked({ limit: parked.length }));
+    };
     let reported = 0;
-    for (let round = 0; round < 30; round++) {
+    const diagnose = async (): Promise<void> => {
+      await group.info();
+      reported = Number(/has lost (\d+)/.exec(JSON.stringify(await client.diagnose()))?.[1] ?? reported);
+    };
+    for (let round = 0; round < 26; round++) {
       const isBusy = round < 22;
+      if (round < 18 && model.below(4) === 0) await replay();
       if (isBusy) await client.append(model.newJobs());
       await (model.below(6) === 0 ? group.pause() : group.resume());
       await cluster.advanceTime((isBusy ? model.below(72) : 100) * HOUR_MS + 60_000);
       if (model.below(3) === 0) await cluster.restart(present(cluster.leader(), 'there is a leader'));
       await until('the worker is connected', async () => (await group.info()).members.length === 1);
-      reported = Number(/has lost (\d+)/.exec(JSON.stringify(await client.diagnose()))?.[1] ?? reported);
+      await diagnose();
     }
     stop.abort();
     await worker;
+    assert.ok((await replay()) > 0);
+    for (let round = 0; round < 8; round++) {
+      await cluster.advanceTime(100 * HOUR_MS);
+      if (round % 4 === 3) await cluster.restart(present(cluster.leader(), 'there is a leader'));
+      await diagnose();
+    }
     const { acknowledged, skipped, backlog } = await group.info();
     const expired = model.count(undefined);
     assert.deepEqual(model.violations, []);
     assert.deepEqual([acknowledged, skipped, reported, backlog], [model.count('handled'), expired, expired, 0]);
-    assert.ok(acknowledged > 0 && expired > 0 && model.count('parked') > 0);
+    assert.ok(
+      acknowledged > 0 && expired > 0 && model.plans.some(({ isReplay, outcome }) => isReplay && outcome === 'handled'),
+    );
     assert.match(warnings.join(), /FLOTILLA_LONG_DELAY.*FLOTILLA_SKIPPED_EVENTS/s);
   });

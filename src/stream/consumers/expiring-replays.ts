@@ -1,0 +1,38 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { type ConsumerGroup, groupCommand, isIn } from '../../machine/stream/index.js';
+import { parkedNamespaces } from './parked.js';
+import { type CountedLog, scanToCount } from './tally.js';
+
+/**
+ * Commits the counters of the replayed copies before `wanted`, because the state's ranges do not reveal how many jobs a
+ * removal loses. Returns the counter before which all are recorded, which is lower than `wanted` if there are many.
+ */
+export async function recordExpiringReplays(log: CountedLog, wanted: number): Promise<number> {
+  const { group } = log;
+  let firstKept = wanted;
+  for (const state of group.state.machine.groups.all()) {
+    if (!state.replays.some(([first]) => first < firstKept)) continue;
+    const copies = await replayedCopies(log, state, firstKept);
+    firstKept = copies[LIMITS.expiringReplays] ?? firstKept;
+    const recorded = new Set(state.expiring);
+    const expiring = copies.filter((copy) => copy < firstKept && !recorded.has(copy));
+    if (expiring.length > 0)
+      await group.execute(groupCommand(group.self, { action: 'set', name: state.name, expiring }));
+  }
+  return firstKept;
+}
+
+async function replayedCopies(log: CountedLog, { name, replays }: ConsumerGroup, firstKept: number): Promise<number[]> {
+  const copies: number[] = [];
+  const range = [replays[0]?.[0] ?? firstKept, Math.min(replays.at(-1)?.[1] ?? 0, firstKept - 1)] as const;
+  try {
+    await scanToCount(log, { namespaces: parkedNamespaces(name) }, range, ({ events }) => {
+      for (const { id } of events) if (isIn(replays, id.counter)) copies.push(id.counter);
+      return copies.length <= LIMITS.expiringReplays;
+    });
+  } catch (error) {
+    // Retention must free the disk even if the log cannot be searched.
+    if (!(error instanceof FlotillaError)) throw error;
+  }
+  return copies;
+}
