@@ -20,8 +20,10 @@ export const CONSUMER_LIMITS = {
   expiringReplays: 16_384,
   /** How long the reserved slots of a rate limit can be used. */
   rateReservationMs: 1000,
-  /** How long an event may wait for a pause or behind a postponed job before its consumer group counts as stalled. */
+  /** How long an event may wait behind a postponed job before its consumer group counts as stalled. */
   intendedWaitMs: 24 * 60 * 60 * 1000,
+  /** The same for a pause. It equals the threshold of the alert, which reports a forgotten pause. */
+  pausedWaitMs: 15 * 60 * 1000,
   /** How long `doctor` and new workers report that retention has deleted unsettled events. */
   recentLossMs: 7 * 24 * 60 * 60 * 1000,
   /** With `holdOnPark`, a consumer group that has this many parked events holds all its keys. */

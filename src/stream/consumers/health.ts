@@ -42,7 +42,7 @@ function stallOf(observed: Observed): Stall {
   if (backlog === 0) return { stalledMs: 0 };
   if (isAtRisk(observed)) return { stalledMs: ageMs, cause: 'max-age' };
   if (isPausedOnPurpose(observed))
-    return ageMs > LIMITS.intendedWaitMs ? { stalledMs: ageMs, cause: 'paused' } : { stalledMs: 0 };
+    return ageMs > LIMITS.pausedWaitMs ? { stalledMs: ageMs, cause: 'paused' } : { stalledMs: 0 };
   if (waits === undefined || members.length === 0)
     return { stalledMs: backlog > postponedCountOf(group, clock) ? ageMs : 0 };
   if (stats.isFull) return { stalledMs: ageMs };

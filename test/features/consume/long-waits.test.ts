@@ -132,6 +132,18 @@ test('a postponed job is not a stall, but jobs that wait behind it for days are'
   assert.match(await findingsOf(cluster), /backlog of 50.*behind a postponed job/);
 });
 
+test('a paused consumer group is stalled after 15 minutes', async () => {
+  await using cluster = await startTestCluster();
+  const group = cluster.client.group('g');
+  await group.create();
+  await group.pause();
+  await cluster.client.append(jobs(1));
+  await cluster.advanceTime(10 * 60_000);
+  assert.equal(await findingsOf(cluster), '');
+  await cluster.advanceTime(6 * 60_000);
+  assert.match(await findingsOf(cluster), /it is paused/);
+});
+
 for (const method of ['postpone', 'retry'] as const)
   test(`${method}() waits at most as long as a scheduled event`, async () => {
     await using cluster = await startTestCluster();
