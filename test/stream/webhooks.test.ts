@@ -216,3 +216,14 @@ test('an event that is erased while it waits for the rate limit is not sent', as
   await cluster.advance(500);
   assert.deepEqual([target.events, state()?.position, state()?.acknowledged], [[1, 3, 5], 5, 3]);
 });
+
+test('a new leader keeps the spacing of requests', async () => {
+  const { target, cluster, answer } = await withWebhook({ order: 'none' }, { maxPerMinute: 4 });
+  await answer(200);
+  cluster.crash(1);
+  await cluster.elect(2);
+  await cluster.advance(3000);
+  assert.deepEqual(target.events, [1]);
+  await cluster.advance(12_500);
+  assert.deepEqual(target.events, [1, 2]);
+});

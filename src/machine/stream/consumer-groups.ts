@@ -29,6 +29,7 @@ import {
   type GroupSettings,
   groupKey,
   isWebhook,
+  rateLimitOf,
   settledThrough,
   type WebhookGroup,
 } from './group-state.js';
@@ -183,7 +184,7 @@ export class ConsumerGroups {
     };
     if (skippedMs !== undefined) next.skippedMs = skippedMs;
     if (rateUsage !== undefined)
-      next.rateUsage = usageAfter(group.rateUsage, rateUsage, group.settings.rateLimit?.perMs ?? 0);
+      next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
     this.groups.set(key, withCompactLedger(withoutEndedReplays(next, progress)));

@@ -111,3 +111,17 @@ export function failingCountOf({ failed }: ConsumerGroup): number {
 export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter: number): number[] {
   return expiring.filter((copy) => copy < firstCounter);
 }
+
+const MINUTE_MS = 60_000;
+/** Each period can end with a late timer, so a webhook with shorter periods would fall well below its rate. */
+const WEBHOOK_PERIOD_MS_MIN = 100;
+
+/** A webhook's requests are spread evenly over the minute. */
+export function rateLimitOf({
+  settings,
+  webhook,
+}: Pick<ConsumerGroup, 'settings' | 'webhook'>): GroupRateLimit | undefined {
+  if (webhook === undefined || webhook.maxPerMinute === 0) return settings.rateLimit;
+  const max = Math.ceil((webhook.maxPerMinute * WEBHOOK_PERIOD_MS_MIN) / MINUTE_MS);
+  return { max, perMs: (max * MINUTE_MS) / webhook.maxPerMinute };
+}

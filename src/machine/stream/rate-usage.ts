@@ -12,9 +12,15 @@ export interface RateUsage {
   readonly starts: readonly Starts[];
   /** The number of further deliveries that may start without another update. */
   readonly reserved: number;
+  /** Only in a progress update: the times of starts that did not happen, because their events were released. */
+  readonly freed?: readonly number[];
 }
 
-export function usageAfter(before: RateUsage | undefined, update: RateUsage, perMs: number): RateUsage {
+export function usageAfter(
+  before: RateUsage | undefined,
+  { freed = [], ...update }: RateUsage,
+  perMs: number,
+): RateUsage {
   const partOf = (timeMs: number): number => Math.floor(timeMs / (perMs / ENTRIES_PER_PERIOD));
   const starts: Starts[] = [];
   for (const [recordedMs, count] of [...(before?.starts ?? []), ...update.starts]) {
@@ -24,6 +30,14 @@ export function usageAfter(before: RateUsage | undefined, update: RateUsage, per
     const last = starts.at(-1);
     if (last === undefined || partOf(timeMs) > partOf(last[0])) starts.push([timeMs, count]);
     else starts[starts.length - 1] = [Math.max(last[0], timeMs), last[1] + count];
+  }
+  for (const timeMs of freed) {
+    if (timeMs + perMs <= update.atMs) continue;
+    // The start is in this entry or a later one, so no other slot becomes free early.
+    const at = starts.findIndex(([lastMs]) => lastMs >= timeMs);
+    const [lastMs, count] = starts[at] ?? [0, 0];
+    if (count > 1) starts[at] = [lastMs, count - 1];
+    else if (count === 1) starts.splice(at, 1);
   }
   return { ...update, starts };
 }

@@ -13,6 +13,7 @@ import {
   type KnownDefinitions,
   type LedgerChange,
   missedSpansOf,
+  rateLimitOf,
   type StoredFilter,
   type Unparking,
   type Webhook,
@@ -125,7 +126,9 @@ export class Consumers {
     const { group, clock } = this.options;
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
     const lagging = (): ConsumerGroup[] =>
-      group.state.machine.groups.all().filter(({ position, deferred, expiring }) => position < firstKept - 1 || deferred || expiring);
+      group.state.machine.groups
+        .all()
+        .filter(({ position, deferred, expiring }) => position < firstKept - 1 || deferred || expiring);
     for (const state of lagging())
       await this.localOf(state)
         .skipsOf(state)
@@ -186,7 +189,7 @@ export class Consumers {
     const isNew = group.isEstablishedLeader && group.state.machine.groups.get(change.name) === undefined;
     await group.execute(groupCommand(group.self, change));
     if (change.action === 'delete') this.prune();
-    else if (isNew && change.action === 'create' && change.settings.rateLimit) this.localOf(change).created();
+    else if (isNew && change.action === 'create' && rateLimitOf(change)) this.localOf(change).created();
   }
 
   private prune(): void {

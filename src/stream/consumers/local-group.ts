@@ -1,6 +1,12 @@
 import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import { areSameRules } from '../../event/index.js';
-import { type ConsumerGroup, expiredReplaysOf, type GroupSettings, lagOf } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  expiredReplaysOf,
+  type GroupSettings,
+  lagOf,
+  rateLimitOf,
+} from '../../machine/stream/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
 import { Backlog } from './backlog.js';
@@ -76,7 +82,12 @@ export class LocalGroup {
   runnerStats(state: ConsumerGroup): RunnerStats {
     if (this.runner !== undefined) return this.runner.stats;
     const expired = expiredReplaysOf(state, firstOf(this.options.group).firstCounter).length;
-    return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + expired + this.skipsOf(state).whileIdle() };
+    return {
+      inFlight: 0,
+      members: [],
+      declined: 0,
+      skipped: state.skipped + expired + this.skipsOf(state).whileIdle(),
+    };
   }
 
   skipsOf(state: ConsumerGroup): SkipCount {
@@ -205,7 +216,7 @@ export class LocalGroup {
     if (this.rate?.term === group.term) return this.rate.window;
     const own = state.rateUsage === undefined ? this.rate?.window : undefined;
     const window = own ?? RateWindow.restored(state, clock);
-    const { perMs = 0 } = state.settings.rateLimit ?? {};
+    const { perMs = 0 } = rateLimitOf(state) ?? {};
     if (perMs <= LIMITS.shortRatePeriodMs) window.opensMs = electedMs() + perMs;
     this.rate = { term: group.term, window };
     return window;

@@ -1,9 +1,9 @@
 import { type GroupRateLimit, LIMITS } from '../../base/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { ConsumerState } from './consumer.js';
 import type { OpenEvent } from './open-event.js';
 import { RateReservations, type RateReservationsOptions } from './rate-reservations.js';
+import type { Slot } from './rate-window.js';
 
 interface RateLimiterOptions extends RateReservationsOptions {
   /** Schedules a dispatch. */
@@ -12,21 +12,11 @@ interface RateLimiterOptions extends RateReservationsOptions {
   readonly canReplicate: () => boolean;
 }
 
-const MINUTE_MS = 60_000;
-/** Each period can end with a late timer, so a webhook with shorter periods would fall well below its rate. */
-const WEBHOOK_PERIOD_MS_MIN = 100;
-
-/** A webhook's requests are spread evenly over the minute. */
-export function rateLimitOf({ settings, webhook }: ConsumerGroup): GroupRateLimit | undefined {
-  if (webhook === undefined || webhook.maxPerMinute === 0) return settings.rateLimit;
-  const max = Math.ceil((webhook.maxPerMinute * WEBHOOK_PERIOD_MS_MIN) / MINUTE_MS);
-  return { max, perMs: (max * MINUTE_MS) / webhook.maxPerMinute };
-}
-
 /**
  * Limits the rate of a consumer group or webhook. A delivery to a consumer that tracks leases occupies a slot from the
  * time it is sent, but its period begins only when the leader knows that its handler has started, or may have. The
- * limit therefore holds at the handlers, however long the network or a prefetch buffer delays an event.
+ * limit therefore holds at the handlers, however long the network or a prefetch buffer delays an event. Other
+ * deliveries count from when they are sent.
  */
 export class RateLimiter {
   limit: GroupRateLimit;
@@ -34,6 +24,8 @@ export class RateLimiter {
   throttledUntilMs = Number.NEGATIVE_INFINITY;
   private readonly options: RateLimiterOptions;
   private readonly unstarted = new Set<OpenEvent>();
+  /** The deliveries that count as started only because their consumers do not report starts. */
+  private readonly presumed = new Map<OpenEvent, Slot>();
   private readonly replicated: RateReservations;
   private timer: Timer | undefined;
 
@@ -57,11 +49,15 @@ export class RateLimiter {
   sent(events: readonly OpenEvent[], { port }: ConsumerState): void {
     this.reservations?.use(events.length);
     if (port.kind === 'tracking') for (const open of events) this.unstarted.add(open);
-    else this.count(events.length);
+    else if (events.length > 0) {
+      const slot = this.options.window.add(events.length, this.limit.perMs, this.options.clock.nowMs());
+      for (const open of events) this.presumed.set(open, slot);
+    }
   }
 
   /** Call when handlers have started, and when leases end whose handlers may have. */
   started(events: readonly OpenEvent[]): void {
+    for (const open of events) this.presumed.delete(open);
     const { length } = events.filter((open) => this.unstarted.delete(open));
     this.count(length);
     if (length > 0) this.changed();
@@ -69,7 +65,9 @@ export class RateLimiter {
 
   /** Frees the slot of an event that its consumer gave back, unless the consumer has reported its start. */
   returned(open: OpenEvent): void {
-    if (this.unstarted.delete(open)) this.changed();
+    const slot = this.presumed.get(open);
+    if (slot !== undefined) this.options.window.free(slot, this.reservations !== undefined);
+    if (this.presumed.delete(open) || this.unstarted.delete(open)) this.changed();
   }
 
   /** Plans a dispatch for the time when a slot becomes free. */

@@ -12,6 +12,8 @@ export interface RateReservationsOptions {
 }
 
 const RETRY_MS = 1000;
+/** Two conversions of one time to UTC can differ by this much. */
+const CONVERSION_ERROR_MS = 50;
 
 /**
  * Commits the slots of a rate limit before they are used. Every delivery is thus in the replicated state, as a start or
@@ -66,7 +68,7 @@ export class RateReservations {
     const { window } = this.options;
     if (this.writing !== undefined || this.retryTimer !== undefined || this.isStopped) return;
     const reserved = this.unstarted.size + this.wanted;
-    if (window.unsaved > 0 || this.wanted > this.granted || reserved !== window.reserved)
+    if (window.unsaved + window.freed.length > 0 || this.wanted > this.granted || reserved !== window.reserved)
       this.writing = this.write(reserved);
   }
 
@@ -79,7 +81,9 @@ export class RateReservations {
     const { clock, window, progress, dispatch } = this.options;
     const [{ unsaved }, added, atMs] = [window, this.wanted - this.granted, clock.utcMs()];
     const starts: Starts[] = unsaved === 0 ? [] : [[Math.ceil(atMs - clock.nowMs() + window.lastStartMs), unsaved]];
-    const changes = { ...NO_CHANGES, rateUsage: { atMs, starts, reserved } };
+    // These are not written again after a failure, whose outcome may be unknown.
+    const freed = window.freed.splice(0).map((ms) => Math.floor(atMs - clock.nowMs() + ms) - CONVERSION_ERROR_MS);
+    const changes = { ...NO_CHANGES, rateUsage: { atMs, starts, reserved, ...(freed.length > 0 && { freed }) } };
     window.unsaved = 0;
     try {
       // Nobody waits for starts, so they can share the entry of their acknowledgements.

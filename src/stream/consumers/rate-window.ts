@@ -1,5 +1,5 @@
 import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../base/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { type ConsumerGroup, rateLimitOf } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 
 /** The starts within one such fraction of the period share an entry, which limits the number of entries. */
@@ -11,6 +11,12 @@ interface Entry {
   count: number;
 }
 
+/** Where and when a start was counted. */
+export interface Slot {
+  readonly entry: Entry;
+  readonly startMs: number;
+}
+
 /** The deliveries that started within the last period. A token bucket would allow twice the limit in one period. */
 export class RateWindow {
   private readonly entries = new BoundedQueue<Entry>(Number.POSITIVE_INFINITY);
@@ -18,16 +24,19 @@ export class RateWindow {
   private count = 0;
   /** The number of the newest starts that the replicated state lacks. */
   unsaved = 0;
+  /** The times of the starts that were taken back since the last write. */
+  freed: number[] = [];
   /** The number of reserved slots in the replicated state. */
   reserved = 0;
   /** Nothing may start before this time. */
   opensMs = Number.NEGATIVE_INFINITY;
 
   /** Returns the window that earlier leaders have recorded. Their reservations count as starts. */
-  static restored({ rateUsage, settings }: ConsumerGroup, clock: Clock): RateWindow {
+  static restored(group: ConsumerGroup, clock: Clock): RateWindow {
+    const [{ rateUsage, settings }, limit] = [group, rateLimitOf(group)];
     const window = new RateWindow();
-    if (rateUsage === undefined || settings.rateLimit === undefined) return window;
-    const [{ starts, reserved, atMs }, { perMs }] = [rateUsage, settings.rateLimit];
+    if (rateUsage === undefined || limit === undefined) return window;
+    const [{ starts, reserved, atMs }, { perMs }] = [rateUsage, limit];
     // The clock of an earlier leader may have been ahead.
     const localMs = (utcMs: number): number => clock.nowMs() + Math.min(0, utcMs - clock.utcMs());
     for (const [lastMs, count] of starts) window.add(count, perMs, localMs(lastMs));
@@ -44,7 +53,7 @@ export class RateWindow {
   /** The number of deliveries that may start now. It is negative for a while after the limit was lowered. */
   room({ max, perMs }: GroupRateLimit, nowMs: number): number {
     while (this.nextExpiryMs(perMs) <= nowMs) this.count -= this.entries.shift()?.count ?? 0;
-    this.unsaved = Math.min(this.unsaved, this.count);
+    this.unsaved = Math.min(this.unsaved, this.count + this.freed.length);
     return nowMs < this.opensMs ? 0 : max - this.count;
   }
 
@@ -53,8 +62,12 @@ export class RateWindow {
     return (this.entries.peek()?.lastMs ?? Number.POSITIVE_INFINITY) + perMs;
   }
 
-  add(count: number, perMs: number, nowMs: number): void {
-    if (this.newest === undefined || this.count === 0 || nowMs - this.newest.firstMs >= perMs / ENTRIES_PER_PERIOD) {
+  add(count: number, perMs: number, nowMs: number): Slot {
+    if (
+      this.newest === undefined ||
+      this.entries.length === 0 ||
+      nowMs - this.newest.firstMs >= perMs / ENTRIES_PER_PERIOD
+    ) {
       this.newest = { firstMs: nowMs, lastMs: nowMs, count: 0 };
       this.entries.push(this.newest);
     }
@@ -62,5 +75,14 @@ export class RateWindow {
     this.newest.count += count;
     this.count += count;
     this.unsaved += count;
+    return { entry: this.newest, startMs: nowMs };
+  }
+
+  /** Takes back one start, unless it has left the window. */
+  free({ entry, startMs }: Slot, isReplicated: boolean): void {
+    if (entry.firstMs < (this.entries.peek()?.firstMs ?? Number.POSITIVE_INFINITY)) return;
+    entry.count--;
+    this.count--;
+    if (isReplicated) this.freed.push(startMs);
   }
 }

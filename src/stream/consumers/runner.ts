@@ -1,7 +1,7 @@
 import { CoalescedTask } from '../../async/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { type ConsumerGroup, rateLimitOf } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
@@ -14,7 +14,7 @@ import { DeliveryLeases } from './leases.js';
 import { LossNotices } from './loss-notices.js';
 import type { OpenEvent } from './open-event.js';
 import { type AppendProgress, ProgressCommitter } from './progress-committer.js';
-import { RateLimiter, rateLimitOf } from './rate-limiter.js';
+import { RateLimiter } from './rate-limiter.js';
 import type { RateWindow } from './rate-window.js';
 import { Settlements } from './settlements.js';
 import { loadEvents, nextToLoad } from './unloaded-events.js';
@@ -317,8 +317,7 @@ export class Runner {
         progress: this.progress,
         plan: () => this.plan(),
         dispatch: () => this.dispatch(),
-        // A webhook's requests are spread evenly, so a new leader causes no burst.
-        canReplicate: () => group.webhook === undefined && options.activeVersion.has(FEATURES.rateUsage),
+        canReplicate: () => options.activeVersion.has(FEATURES.rateUsage),
       });
   }
 
