@@ -219,6 +219,7 @@ export const FEATURES = {
   },
 
   // Release 0.5.0
+  anonymousSchedules: { version: VERSION_7, name: 'recording that a schedule was set without a cluster key' },
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
   deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
   expiringReplays: { version: VERSION_7, name: 'recording the replayed events that retention deletes' },

@@ -24,6 +24,8 @@ export interface RecurringSchedule {
   readonly eventIndex: number;
   /** An account reference. */
   readonly owner: string;
+  /** Set if the cluster had no key, so that anybody could have been the owner. Requires cluster version 7. */
+  readonly isAnonymous?: true | undefined;
   /** The schedule runs only in this incarnation of the stream, so a restore pauses it. */
   readonly incarnation: string;
   readonly isPaused?: true | undefined;
@@ -42,7 +44,7 @@ export interface RecurringState {
   readonly retired?: readonly [first: number, last: number] | undefined;
 }
 
-type Settings = Pick<RecurringSchedule, 'timing' | 'event' | 'owner' | 'incarnation' | 'nextMs'>;
+type Settings = Pick<RecurringSchedule, 'timing' | 'event' | 'owner' | 'isAnonymous' | 'incarnation' | 'nextMs'>;
 
 export type RecurringChange = { readonly name: string } & (
   | ({ readonly action: 'set'; readonly keepsEvent?: true } & Settings)
@@ -95,7 +97,7 @@ function changed(
   switch (change.action) {
     case 'set': {
       const stored = change.keepsEvent ? before : { event: change.event, eventIndex: index };
-      return stored && ordered({ ...before, ...stored, ...change, obstacle: undefined });
+      return stored && ordered({ ...before, ...stored, isAnonymous: undefined, ...change, obstacle: undefined });
     }
     case 'resume':
       return before && ordered({ ...before, ...change, isPaused: undefined, obstacle: undefined });
@@ -110,9 +112,20 @@ function changed(
 
 /** Fixes the order of the keys, so that equal states have equal bytes. */
 function ordered(schedule: RecurringSchedule): RecurringSchedule {
-  const { name, timing, event, eventIndex, owner, incarnation, isPaused, obstacle, nextMs, last } = schedule;
+  const { name, timing, event, eventIndex, owner, isAnonymous, incarnation, isPaused, obstacle, nextMs, last } =
+    schedule;
   const optional = { ...(event && { event }), ...(isPaused && { isPaused }), ...(obstacle && { obstacle }) };
-  return { name, timing, eventIndex, owner, incarnation, nextMs, ...optional, ...(last && { last }) };
+  return {
+    name,
+    timing,
+    eventIndex,
+    owner,
+    incarnation,
+    nextMs,
+    ...optional,
+    ...(last && { last }),
+    ...(isAnonymous && { isAnonymous }),
+  };
 }
 
 /** Applies the runs in an events record. Their events are the next batch, in the same order. */

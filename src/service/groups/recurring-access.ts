@@ -71,7 +71,8 @@ export class RecurringAccess {
     return !isDeepStrictEqual(this.context.caller.permissions.map(knownPermission), granted.map(knownPermission));
   }
 
-  private async isProtected({ owner, event }: RecurringSchedule): Promise<boolean> {
+  private async isProtected({ owner, event, isAnonymous }: RecurringSchedule): Promise<boolean> {
+    if (isAnonymous) return false;
     const namespace = event?.namespace;
     if (isSameAccount(owner, this.account) || this.manages(this.context.caller.permissions, namespace)) return false;
     return this.manages(await this.permissionsOf(owner), namespace);

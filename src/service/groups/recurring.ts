@@ -140,6 +140,7 @@ async function setSchedule(
     { ...request, event },
     {
       findOwner: (stored, isUnchanged) => access.ownerAfterSet(event.namespace, stored, isUnchanged),
+      isSecured,
       reserves: isSecured ? access.reservesFor(event.namespace) : 0,
     },
   );

@@ -19,6 +19,7 @@ import {
   type RecurringSchedule,
   recurringCommand,
 } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
 import type { EventChecks } from '../event-checks.js';
 import { DueTimer } from '../schedule/due-timer.js';
@@ -40,6 +41,7 @@ interface SetRights {
   /** Returns the resulting owner, or rejects if the caller may not set the schedule. No other change intervenes. */
   readonly findOwner: (before: RecurringSchedule | undefined, isUnchanged: boolean) => Promise<string>;
   readonly reserves: number;
+  readonly isSecured: boolean;
 }
 
 interface PreparedRun {
@@ -101,7 +103,7 @@ export class RecurringSchedules {
   async set(
     target: RecurringTarget,
     definition: RecurringDefinition,
-    { findOwner, reserves }: SetRights,
+    { findOwner, reserves, isSecured }: SetRights,
   ): Promise<{ readonly before: RecurringSchedule | undefined; readonly after: RecurringSchedule }> {
     const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
     return await this.inTurn(async (through) => {
@@ -120,13 +122,14 @@ export class RecurringSchedules {
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
-      if (keepsTiming && keepsEvent && before.owner === owner && before.obstacle === undefined)
-        return { before, after: before };
+      const isAnonymous = (!isSecured && this.options.activeVersion.has(FEATURES.anonymousSchedules)) || undefined;
+      const keepsOwner = before?.owner === owner && before.isAnonymous === isAnonymous;
+      if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return { before, after: before };
       requireRoom(this.all, event, reserves, before);
       const { name } = before ?? target;
       const { incarnation } = before ?? this.options.group;
       const content = keepsEvent ? { keepsEvent } : { event };
-      await this.commit({ action: 'set', name, timing, owner, incarnation, nextMs, ...content }, through);
+      await this.commit({ action: 'set', name, timing, owner, isAnonymous, incarnation, nextMs, ...content }, through);
       return { before, after: this.get(target) };
     });
   }

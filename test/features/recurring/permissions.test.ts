@@ -51,6 +51,25 @@ test(
 );
 
 test(
+  'an application takes over the schedules that it set before the cluster had a key',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const anybody = cluster.client();
+    await versionIsActive(anybody);
+    for (const name of ['same', 'changed', 'claimed']) await anybody.recurring(name).set(yearly);
+    await anybody.close();
+    await cluster.node(1).kill('SIGTERM');
+    cluster.node(1).keys = [cluster.newKey('cluster.key')];
+    await cluster.start();
+    const { admin, key } = await accountsOf(cluster);
+    const app = await key('app', [PRODUCER]);
+    assert.equal((await app.recurring('same').set(yearly)).owner, 'key:app');
+    assert.equal((await app.recurring('changed').set(monthly)).owner, 'key:app');
+    await admin.recurring('claimed').set(yearly);
+    await assert.rejects(app.recurring('claimed').delete(), DENIED);
+  }),
+);
+
+test(
   'managers have room in a full stream, and a new key still takes over its schedules',
   withEmbeddedCluster(SECURE, async (cluster) => {
     const { admin, key } = await accountsOf(cluster);
