@@ -29,7 +29,7 @@ export { onlyNames } from './namespace-search.js';
 export * from './ports.js';
 export type { FailureInfo, ProjectionHealth, RunningBatch } from './projection-monitor.js';
 export { parseRecurringEvent, type RecurringDefinition } from './recurring/definition.js';
-export { cronWarningOf, timingRefusalOf } from './recurring/dialects.js';
+export { cronWarningOf, timingRefusalOf, weekdayWarningOf } from './recurring/dialects.js';
 export { exceedsRateLimit } from './recurring/frequency.js';
 export type { RecurringTarget } from './recurring/recurring-schedules.js';
 export type { ScheduledState } from './schedule/scheduler.js';

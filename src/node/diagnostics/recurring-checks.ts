@@ -1,5 +1,5 @@
 import { type Finding, RECURRING_PAUSES, shellCommand } from '../../base/index.js';
-import { type Stream, timingRefusalOf } from '../../stream/index.js';
+import { type Stream, timingRefusalOf, weekdayWarningOf } from '../../stream/index.js';
 
 const OVERDUE_MS = 60_000;
 const NAMES_MAX = 20;
@@ -21,6 +21,8 @@ export function checkRecurring(stream: string, { recurring, group }: Stream): Fi
     const { name, nextMs, last, timing } = schedule;
     const refusal = timingRefusalOf(timing);
     if (refusal !== undefined) add(`may run at the wrong times, and would be refused if it were new: ${refusal}`, name);
+    const warning = weekdayWarningOf(timing);
+    if (warning !== undefined) add(`may run on the wrong days: ${warning}`, name);
     const pause = recurring.pauseOf(schedule);
     if (pause === 'manual') continue;
     const resume =

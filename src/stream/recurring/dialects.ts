@@ -49,14 +49,18 @@ export function timingRefusalOf(timing: Timing): string | undefined {
 /** The warning about a valid timing that has a second plausible meaning. It does not quote the expression. */
 export function cronWarningOf(timing: Timing): string | undefined {
   if (!('cron' in timing)) return undefined;
-  if (hasQuartzWeekdays(timing.cron))
-    return 'weekday 1 is Monday here, but Sunday in Quartz; write the weekdays as names, such as MON-FRI';
   const { hasSeconds, isEitherEnough } = daysOf(timing.cron);
-  if (!hasSeconds || !isEitherEnough) return undefined;
+  if (!hasSeconds || !isEitherEnough) return weekdayWarningOf(timing);
   return (
     'the schedule runs if either the day or the weekday matches, but Spring requires both; ' +
     'put + before the weekday to require both, or omit the seconds to accept either'
   );
+}
+
+/** Spring has the same syntax as Quartz but our numbers, so such an expression may be correct and is not refused. */
+export function weekdayWarningOf(timing: Timing): string | undefined {
+  if (!('cron' in timing) || !hasQuartzWeekdays(timing.cron)) return undefined;
+  return 'weekday 1 is Monday here, but Sunday in Quartz; write the weekdays as names, such as MON-FRI';
 }
 
 /** Quartz requires seconds and a `?`, and numbers the weekdays from 1 to 7. */

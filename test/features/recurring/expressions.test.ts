@@ -16,6 +16,7 @@ test('an expression that would run at other times than in its own scheduler is r
     [/is ambiguous/, '0 9 1/1 * MON', '0 9 13 * 0/1', '0 9 /2 * MON'],
     [/not a cron/, 'H/15 * * * *', 'H H(0-7) * * *', '@every 1h', 'rate(5 minutes)', 'CRON_TZ=Asia/Tokyo 0 9 * * *'],
     [/not a cron/, '0 0 12 * * ? *', '0 0 12 L-3 * ?', '0 0 12 ? * L', '0 22-2 * * *', '60/5 * * * *', '0/0 * * * *'],
+    [/not a cron/, '0 0 12 ? * 2-6 *', '0 15 10 ? * 6L 2030', '0 0 12 ? * 2C', '0 0 12 ? * 6-2'],
   ] as [RegExp, ...string[]][])
     for (const cron of expressions)
       await assert.rejects(
@@ -55,6 +56,8 @@ test('set() warns if Quartz or Spring would choose other days', async (context) 
     warnings.map((text) => /"(\w+)".*(Quartz|Spring)/.exec(text)?.slice(1).join(' ')),
     ['s7 Quartz', 's8 Quartz', 's9 Quartz', 's10 Spring'],
   );
+  const findings = (await cluster.client.diagnose()).map(({ evidence }) => evidence);
+  assert.match(findings.join(), /schedule "s7" \(and "s8", "s9"\) may run on the wrong days/);
 });
 
 test('set() warns of a dropped time zone under another spelling of the name', async (context) => {
