@@ -102,11 +102,15 @@ export class Lanes {
     return this.ready.shift();
   }
 
-  settled(open: OpenEvent): void {
+  /** Returns the lane's next event instead of queuing it if `isDelayed` holds. The caller must then queue it later. */
+  settled(open: OpenEvent, isDelayed?: (next: OpenEvent) => boolean): OpenEvent | undefined {
     const { lane, behind } = open;
-    if (lane === undefined) return;
+    if (lane === undefined) return undefined;
     this.shift(lane, open);
-    if (behind !== undefined && !this.stopIfHeld(lane)) this.enqueue(behind);
+    if (behind === undefined || this.stopIfHeld(lane)) return undefined;
+    if (isDelayed?.(behind)) return behind;
+    this.enqueue(behind);
+    return undefined;
   }
 
   /** Removes matching events from the ready queue. They stay first in their lanes until they are settled. */

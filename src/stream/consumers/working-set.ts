@@ -229,7 +229,7 @@ export class WorkingSet {
     for (const open of settled) {
       open.moveTo('closed');
       if (open.isCarried) this.endCarried(open, true);
-      else this.lanes.settled(open);
+      else this.advanceLane(open);
     }
     this.readAhead.closed(hasCarried ? settled.filter(({ isCarried }) => !isCarried) : settled);
     this.options.plan();
@@ -297,8 +297,20 @@ export class WorkingSet {
     this.readAhead.holdsEnded();
   }
 
+  /** A delayed event can be behind another one if the order has changed, or if a new runner has read a replay first. */
+  private advanceLane(settled: OpenEvent): void {
+    const next = this.lanes.settled(settled, this.isDelayed);
+    if (next !== undefined && !this.options.signal.aborted) this.backoffs.add(next, Math.max(0, this.delayOf(next)));
+  }
+
+  private readonly isDelayed = (open: OpenEvent): boolean => this.delayOf(open) > 0;
+
+  private delayOf({ history }: OpenEvent): number {
+    return history === undefined ? 0 : history.retryAtMs - this.source.clock.nowMs();
+  }
+
   private redeliverWhenDue(open: OpenEvent): void {
-    this.redeliverAfter((open.history?.retryAtMs ?? Number.NEGATIVE_INFINITY) - this.source.clock.nowMs(), open);
+    this.redeliverAfter(this.delayOf(open), open);
   }
 
   private requeue(open: OpenEvent): void {

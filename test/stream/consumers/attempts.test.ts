@@ -73,3 +73,17 @@ test('a shorter timeout applies to new leases only', async () => {
     ['/old', '/new', '/new'],
   );
 });
+
+test('a postponed job keeps its delay if a new leader runs a replay of its key first', async () => {
+  const group = await TestGroup.create();
+  await group.append(['/key', '/key']);
+  const old = await group.join();
+  await group.settle(old, { refused: [{ id: old.inbox[0].id, parkedFor: 'later' }] });
+  await group.settle(old, { refused: [{ id: old.inbox[1].id, isPostponed: true, retryMs: 10_000 }] });
+  await group.finish(group.unpark(true));
+  await group.failOver();
+  const member = await group.join();
+  assert.deepEqual(await group.work(member), [1]);
+  await group.cluster.advance(10_000);
+  assert.deepEqual(await group.work(member), [2]);
+});
