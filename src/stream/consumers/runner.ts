@@ -112,6 +112,7 @@ export class Runner {
 
   start(): void {
     this.limitRate(this.options.group);
+    this.workingSet.held = () => this.settlements.held();
     this.workingSet.start();
     this.scheduleIdleStop();
   }

@@ -1,6 +1,6 @@
 import { withTimeout } from '../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS } from '../../base/index.js';
-import type { ConsumerGroup, CounterRange } from '../../machine/stream/index.js';
+import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
@@ -41,6 +41,8 @@ interface ReadPass {
 /** Admits a consumer group's events to memory, queues them for each delivery, and closes them. */
 export class WorkingSet {
   readonly backoffs: Backoffs;
+  /** Returns the events whose outcome is pending. Set it before {@link start}. */
+  held: () => readonly OpenEvent[] = () => [];
   private readonly options: WorkingSetOptions;
   private readonly source: SourceOptions;
   private readonly progress: ProgressCommitter;
@@ -262,6 +264,7 @@ export class WorkingSet {
       },
       onRemoved: (firstCounter) => {
         this.drop(({ key }) => key < firstCounter, true);
+        this.passRemoved(firstCounter);
         if (lanes.parkedHolds?.remove((copy) => copy < firstCounter) === true) this.releaseUnheld();
       },
       onHoldsRead: () => this.releaseUnheld(),
@@ -360,6 +363,19 @@ export class WorkingSet {
     for (const open of waiting) open.moveTo('closed');
     this.readAhead.closed(waiting);
     this.close(heads);
+    this.commitSkips();
+  }
+
+  /**
+   * Settles the removed events that did not match. They would otherwise stay unsettled for as long as the job after
+   * them waits, and the next runner would count them as skipped.
+   */
+  private passRemoved(firstCounter: number): void {
+    const { log, group } = this.source;
+    const { position } = log.group.state.machine.groups.get(group.name) ?? group;
+    if (position >= firstCounter - 1 || this.progress.openCount === 0) return;
+    const held = this.held().map(({ key }): CounterRange => [key, key]);
+    this.progress.pass({ gaps: without([[position + 1, firstCounter - 1]], mergeRanges(held)) });
     this.commitSkips();
   }
 

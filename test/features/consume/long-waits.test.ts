@@ -78,6 +78,19 @@ test('a worker that starts after a loss warns, but not for a later consumer grou
   assert.match(warnings.join(), /"old".* 2 in total/);
 });
 
+test('other events that expire before a waiting job are no loss after a restart', async () => {
+  await using cluster = await startTestCluster();
+  const group = cluster.client.group('g', { glob: '/jobs/*' });
+  await cluster.client.append([...jobs(3, '/other'), ...jobs(1)]);
+  work(group, postponing(DAY_MS));
+  await cluster.advanceTime(HOUR_MS);
+  await cluster.client.setStream({ maxEvents: 1 });
+  await cluster.advanceTime(HOUR_MS);
+  await cluster.restart(1);
+  const { skipped, backlog } = await group.info();
+  assert.deepEqual([skipped, backlog], [0, 1]);
+});
+
 test('the retention of a replayed job starts when it was parked', async (context) => {
   const warnings = captureCodedWarnings(context);
   await using cluster = await startTestCluster();

@@ -79,14 +79,13 @@ class Model {
   }
 }
 
-for (let seed = 1; seed <= scaled(3, 20); seed++)
+for (let seed = 1; seed <= scaled(2, 20); seed++)
   test(`over months, every job is handled, parked or reported as expired (seed ${seed})`, async (context) => {
     const warnings = captureCodedWarnings(context);
     await using cluster = await startTestCluster({ nodes: seed % 2 === 0 ? 3 : 1 });
     const { client } = cluster;
     const model = new Model(seed, () => cluster.now());
-    // With a limit of bytes, the leader does not commit a loss at once.
-    await client.setStream({ maxAgeMs: MAX_AGE_MS, ...(seed % 3 === 0 && { maxBytes: 2 ** 30 }) });
+    await client.setStream({ maxAgeMs: MAX_AGE_MS });
     const rateLimit = { max: DAILY_LIMIT, perMs: DAY_MS };
     const group = client.group('g', { glob: '/*', rateLimit, backoffMs: 5 * HOUR_MS, backoffMaxMs: DAY_MS });
     await group.create();

@@ -75,7 +75,7 @@ for (const isDeclined of [true, false])
 
 for (const kind of ['pool', undefined] as const)
   for (const hasFailover of [false, true])
-    test(`a release by a ${kind ?? 'plain'} consumer frees its slot${hasFailover ? ' for the next leader' : ''}`, async () => {
+    test(`a ${kind ?? 'plain'} consumer's release frees a slot${hasFailover ? ' for a new leader' : ''}`, async () => {
       const group = await TestGroup.create({ rateLimit: { max: 4, perMs: 86_400_000 } });
       await group.append(jobs(9));
       const old = await group.join(9, kind);
