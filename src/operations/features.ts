@@ -227,6 +227,8 @@ export const FEATURES = {
   rateUsage: { version: VERSION_7, name: 'recording the used slots of a rate limit' },
   splitIndexRuns: { version: VERSION_7, name: 'index runs of format 3' },
   sparseCheckpoints: { version: VERSION_7, name: 'deleting the checkpoints of old segments' },
+  // An earlier node ends the whole session if a call has an unknown method.
+  sessionReceipts: { version: VERSION_7, name: 'finding receipts within a session' },
   tagSamples: { version: VERSION_7, name: 'searching for events without a tag' },
   // Earlier releases would take too long to apply the progress of that many jobs.
   unloadedJobs: { version: VERSION_7, name: 'leaving the content of waiting jobs in the log' },

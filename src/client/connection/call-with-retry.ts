@@ -1,5 +1,5 @@
-import { type FlotillaError, present, toFlotillaError, VERSION_7 } from '../../base/index.js';
-import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
+import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
+import { FEATURES, type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
 import {
   CARRIED,
   type MethodNames,
@@ -14,9 +14,6 @@ import { requireNodeSupport } from './learned-version.js';
 import { plainUnary } from './plain-calls.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
-
-/** An earlier node ends the whole session if a call has an unknown method. */
-const SESSION_RECEIPTS: Feature = { version: VERSION_7, name: 'finding receipts within a session' };
 
 export interface RetryOptions extends AttemptOptions {
   /** Whether to retry after an error that is not normally retryable. */
@@ -137,7 +134,7 @@ export async function callNode<Service extends RpcService, Name extends MethodNa
   call: AttemptLimits,
 ): Promise<ResponseOf<Service, Name>> {
   const method = carriedMethodOf(service, name);
-  const isTooNew = method === CARRIED.findReceipt && !context.pool.activeVersion.has(SESSION_RECEIPTS);
+  const isTooNew = method === CARRIED.findReceipt && !context.pool.activeVersion.has(FEATURES.sessionReceipts);
   // `listMembers` is the probe before a write, and must test the connection that the write will use.
   if (method === undefined || isTooNew || method === CARRIED.listMembers)
     return await plainUnary(context, service, name, request, { address, ...call });
