@@ -12,7 +12,7 @@ export interface RateUsage {
   readonly starts: readonly Starts[];
   /** The number of further deliveries that may start without another update. */
   readonly reserved: number;
-  /** Only in a progress update: the times of starts that did not happen, because their events were released. */
+  /** Only in a progress update: the times of starts that did not happen, because their events were declined. */
   readonly freed?: readonly number[];
 }
 

@@ -63,9 +63,12 @@ export class RateLimiter {
     if (length > 0) this.changed();
   }
 
-  /** Frees the slot of an event that its consumer gave back, unless the consumer has reported its start. */
-  returned(open: OpenEvent): void {
-    const slot = this.presumed.get(open);
+  /**
+   * Frees the slot of an event that its consumer gave back unstarted. A consumer that does not report starts may have
+   * called the limited service before a release, so only its declines qualify.
+   */
+  returned(open: OpenEvent, isDeclined: boolean): void {
+    const slot = isDeclined ? this.presumed.get(open) : undefined;
     if (slot !== undefined) this.options.window.free(slot, this.reservations !== undefined);
     if (this.presumed.delete(open) || this.unstarted.delete(open)) this.changed();
   }

@@ -178,7 +178,7 @@ export class Settlements {
   }
 
   private refuse(open: OpenEvent, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> {
-    if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open);
+    if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open, refusal.isDeclined === true);
     const committed = this.nack(open, refusal, report);
     if (this.workingSet.expiresInBackoff(open)) onLongDelay?.();
     return committed;

@@ -73,25 +73,34 @@ for (const isDeclined of [true, false])
     assert.equal((await group.join(9, 'tracking')).inbox.length, 1);
   });
 
-for (const kind of ['pool', undefined] as const)
-  for (const hasFailover of [false, true])
-    test(`a ${kind ?? 'plain'} consumer's release frees a slot${hasFailover ? ' for a new leader' : ''}`, async () => {
+for (const [kind, isDeclined] of [
+  ['pool', false],
+  [undefined, false],
+  [undefined, true],
+] as const)
+  for (const hasFailover of [false, true]) {
+    const outcome = isDeclined ? 'frees a slot by declining' : 'frees no slot by releasing';
+    test(`a ${kind ?? 'plain'} consumer ${outcome}${hasFailover ? ', also for the next leader' : ''}`, async () => {
       const group = await TestGroup.create({ rateLimit: { max: 4, perMs: 86_400_000 } });
       await group.append(jobs(9));
       const old = await group.join(9, kind);
       const [done, ...ids] = old.inbox.map(({ id }) => id);
       await group.settle(old, { acknowledged: [done], extended: ids.slice(2) });
-      await group.settle(old, { refused: ids.map((id) => ({ id, isReleased: true })), cancelsCredit: true });
+      await group.settle(old, {
+        refused: ids.map((id) => ({ id, isReleased: true, isDeclined })),
+        cancelsCredit: true,
+      });
       if (hasFailover) await group.failOver();
-      assert.equal((await group.join()).inbox.length, 2);
+      assert.equal((await group.join()).inbox.length, isDeclined ? 2 : 0);
     });
+  }
 
-test('a release after the period frees no slot of a later delivery', async () => {
+test('declining after the period frees no slot of a later delivery', async () => {
   const group = await TestGroup.create({ ackTimeoutMs: 60_000, rateLimit: { max: 1, perMs: 10_000 } });
   await group.append(jobs(9));
   const member = await group.join();
   await group.cluster.advance(10_500);
-  await group.settle(member, { refused: [{ id: member.inbox[0].id, isReleased: true }] });
+  await group.settle(member, { refused: [{ id: member.inbox[0].id, isReleased: true, isDeclined: true }] });
   await group.failOver();
   assert.deepEqual([member.inbox.length, (await group.join()).inbox.length], [2, 0]);
 });
