@@ -222,6 +222,7 @@ export const FEATURES = {
   anonymousSchedules: { version: VERSION_7, name: 'recording that a schedule was set without a cluster key' },
   deletedHolders: { version: VERSION_7, name: 'recording the members that held a deleted stream' },
   deletedEnds: { version: VERSION_7, name: 'recording the end of a deleted stream for its backup' },
+  expiredBacklogs: { version: VERSION_7, name: 'recording how far the losses of deferred keys are counted' },
   expiringReplays: { version: VERSION_7, name: 'recording the replayed events that retention deletes' },
   lossTimes: { version: VERSION_7, name: 'recording when a consumer group lost events to retention' },
   rateUsage: { version: VERSION_7, name: 'recording the used slots of a rate limit' },

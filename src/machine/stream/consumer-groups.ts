@@ -171,7 +171,7 @@ export class ConsumerGroups {
       progress.deferred === undefined
         ? group
         : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
-    const { detached, skippedMs, rateUsage } = progress;
+    const { detached, skippedMs, countedBefore, rateUsage } = progress;
     const next = {
       ...(detached === undefined ? moved : withLedger(moved, withSettled(group.ledger, detached))),
       position: reached,
@@ -183,6 +183,7 @@ export class ConsumerGroups {
       ...afterAttempts(group, reports),
     };
     if (skippedMs !== undefined) next.skippedMs = skippedMs;
+    if (countedBefore !== undefined) next.countedBefore = countedBefore;
     if (rateUsage !== undefined)
       next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));

@@ -45,6 +45,8 @@ export interface GroupProgress {
   /** @internal */
   readonly skippedMs?: number;
   /** @internal */
+  readonly countedBefore?: number;
+  /** @internal */
   readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];

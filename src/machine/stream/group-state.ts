@@ -71,6 +71,11 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly redelivered: number;
   /** The number of events that retention removed before they were settled. */
   readonly skipped: number;
+  /**
+   * @internal `skipped` includes the removed events of deferred keys before this counter. One number replaces moving
+   * thousands of cursors with each removal. Requires cluster version 7.
+   */
+  readonly countedBefore?: number;
   /** @internal When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
   readonly skippedMs?: number;
   /** @internal */
@@ -110,6 +115,11 @@ export function failingCountOf({ failed }: ConsumerGroup): number {
 /** The replayed copies that retention has removed, but that `skipped` does not include yet. */
 export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter: number): number[] {
   return expiring.filter((copy) => copy < firstCounter);
+}
+
+/** The lowest counter at which a deferred key may lose an event that `skipped` does not include, or infinity. */
+export function firstUncountedOf({ countedBefore = 0, deferred = [] }: ConsumerGroup, cursors = deferred): number {
+  return Math.max(countedBefore, Math.min(...cursors.map(([, next]) => next)));
 }
 
 const MINUTE_MS = 60_000;

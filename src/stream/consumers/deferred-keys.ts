@@ -2,6 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, hashedName, isHashed, type NamespaceCursor } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
+import { firstOf } from '../stream-group.js';
 import type { Lanes } from './lanes.js';
 import { type ScannedLog, scanLog } from './log-scan.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
@@ -109,15 +110,26 @@ export class DeferredKeys {
     return undefined;
   }
 
-  /** Reads a key's next events. If there are none and the feed has caught up, the key is no longer deferred. */
-  async reload(deferred: Deferred, { through, isCatchingUp }: FeedPosition): Promise<OpenEvent[]> {
-    if (this.unnamed.has(deferred)) await this.findNames(through);
+  /**
+   * Reads a key's next events. If there are none and the feed has caught up, the key is no longer deferred. If retention
+   * passes `firstCounter` and the cursor meanwhile, the cursor stays, so that the caller can count the loss first.
+   */
+  async reload(
+    deferred: Deferred,
+    { through, isCatchingUp }: FeedPosition,
+    firstCounter: number,
+  ): Promise<OpenEvent[]> {
+    if (this.unnamed.has(deferred)) await this.findNames(through, firstCounter);
     this.candidates.delete(deferred);
     const copier = new EventCopier();
     const loaded: OpenEvent[] = [];
     let bytesLeft = Math.min(LIMITS.groupReserveBytes, LIMITS.groupBytes / 2 / this.all.size);
     const filter = keyFilter(this.group, this.lanes.ordering, deferred.key);
     for await (const { events } of scanLog(this.log, filter, [deferred.next, through])) {
+      if (this.isOvertaken(deferred, firstCounter)) {
+        this.candidates.add(deferred);
+        return [];
+      }
       for (const event of events) {
         const open = copier.copy(event);
         open.reloadedFor = deferred.key;
@@ -138,6 +150,10 @@ export class DeferredKeys {
     return loaded;
   }
 
+  private isOvertaken({ next }: Deferred, firstCounter: number): boolean {
+    return firstOf(this.log.group).firstCounter > Math.max(next, firstCounter);
+  }
+
   private find(key: string): Deferred | undefined {
     const named = this.all.get(key);
     const hashed =
@@ -154,13 +170,14 @@ export class DeferredKeys {
    * Resolves hashed keys to their names by scanning the log up to `through`. If a key has no event in that range, its
    * cursor moves past `through`.
    */
-  private async findNames(through: number): Promise<void> {
+  private async findNames(through: number, firstCounter: number): Promise<void> {
     const first = Math.min(...[...this.unnamed].map(({ next }) => next));
     for await (const { events } of scanLog(this.log, openFilter(this.group), [first, through])) {
       for (const event of events) this.find(this.lanes.ordering.keyOf(event));
       if (this.unnamed.size === 0) return;
     }
-    for (const deferred of this.unnamed) deferred.next = Math.max(deferred.next, through + 1);
+    for (const deferred of this.unnamed)
+      if (!this.isOvertaken(deferred, firstCounter)) deferred.next = Math.max(deferred.next, through + 1);
   }
 
   private evictLane(lane: Lane, cursors: NamespaceCursor[]): OpenEvent[] {

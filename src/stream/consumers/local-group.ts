@@ -223,9 +223,9 @@ export class LocalGroup {
   }
 
   private countsOf({ generation }: ConsumerGroup): Counts {
-    const { group, log } = this.options;
+    const { group, log, activeVersion } = this.options;
     if (this.counts?.generation !== generation || this.counts.term !== group.term)
-      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name) };
+      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name, activeVersion) };
     return this.counts;
   }
 

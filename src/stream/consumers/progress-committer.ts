@@ -53,11 +53,13 @@ interface Pass {
   /** The counters of the replayed copies that `skipped` includes. */
   readonly expired?: readonly number[];
   readonly skipped?: number;
+  /** See `ConsumerGroup.countedBefore`. */
+  readonly countedBefore?: number;
 }
 
 type Passed = Required<Omit<Pass, 'events'>>;
 
-const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], expired: [], skipped: 0 };
+const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], expired: [], skipped: 0, countedBefore: 0 };
 const PASSES_MAX = 256;
 /**
  * Once an event had to wait for a deferred acknowledgement, this many writes join the very next append. If that append
@@ -157,13 +159,21 @@ export class ProgressCommitter {
   }
 
   /** Adds progress to the next entry. */
-  pass({ events = [], gaps = [], cursors = [], replayed = [], expired = [], skipped = 0 }: Pass): void {
+  pass({
+    events = [],
+    gaps = [],
+    cursors = [],
+    replayed = [],
+    expired = [],
+    skipped = 0,
+    countedBefore = 0,
+  }: Pass): void {
     const ranges = rangesOf(events);
     this.closed(ranges, events.length);
-    if (ranges.length + gaps.length + cursors.length + replayed.length + skipped === 0) return;
+    if (ranges.length + gaps.length + cursors.length + replayed.length + skipped + countedBefore === 0) return;
     this.totalSkipped += skipped;
     if (skipped > 0) this.onSkipped?.();
-    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, skipped });
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, skipped, countedBefore });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
 
@@ -305,6 +315,7 @@ export class ProgressCommitter {
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
       skipped: passed.skipped,
       ...(passed.skipped > 0 && this.skippedMs !== undefined && { skippedMs: this.skippedMs }),
+      ...(passed.countedBefore > 0 && { countedBefore: passed.countedBefore }),
       ...(rateUsage && { rateUsage }),
       ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
       ...(detached.length === 0 ? {} : { detached: mergeRanges(detached) }),
@@ -329,6 +340,7 @@ function merged(passes: readonly Passed[]): Passed {
     replayed: passes.flatMap(({ replayed }) => replayed),
     expired: passes.flatMap(({ expired }) => expired),
     skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
+    countedBefore: passes.reduce((most, { countedBefore }) => Math.max(most, countedBefore), 0),
   };
 }
 

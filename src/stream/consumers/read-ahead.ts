@@ -321,7 +321,7 @@ export class GroupReadAhead {
       this.skipRemoved();
       const due = this.deferred.due(read);
       if (due === undefined) break;
-      const events = await memory.reading(() => this.deferred.reload(due, read));
+      const events = await memory.reading(() => this.deferred.reload(due, read, this.firstCounter));
       if (this.deferred.nextOf(due.key) === undefined) progress.pass({ cursors: [[due.key, 0]] });
       this.add(events);
     }

@@ -1,6 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { DEFAULT_GLOB, isQuery } from '../../event/index.js';
-import type { Ancestry, ConsumerGroup, StoredFilter } from '../../machine/stream/index.js';
+import { type Ancestry, type ConsumerGroup, firstUncountedOf, type StoredFilter } from '../../machine/stream/index.js';
+import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import { firstOf } from '../stream-group.js';
 import { openFilter } from './selected.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
@@ -10,8 +11,8 @@ interface Preview {
   /** The events' counters by deferred ordering key. Other events are under the empty string. */
   readonly counters: Map<string, number[]>;
   readonly first: number;
-  /** The lowest cursor of a deferred namespace, or infinity. */
-  readonly firstDeferred: number;
+  /** The cursors of the keys that were deferred at the time. */
+  readonly cursors: ReadonlyMap<string, number>;
   through: number;
 }
 
@@ -21,18 +22,20 @@ const UNFILTERED_PREVIEW_EVENTS = 10_000;
 /**
  * Counts the events that retention removes before a consumer group has read them. A filter cannot be applied to removed
  * events, so they are read in advance (a preview). Without a preview, every unsettled event counts, whether it matched
- * or not.
+ * or not, and so does every event after the cursor of a deferred key.
  */
 export class SkipCount {
   private readonly log: CountedLog;
   private readonly name: string;
+  private readonly activeVersion: ActiveVersion;
   private preview: Preview | undefined;
   /** Removed events before this counter have been counted. */
   private next = 1;
   /** The number of skipped events not yet added to the consumer group's progress. */
   private untaken = 0;
 
-  constructor(log: CountedLog, name: string) {
+  constructor(log: CountedLog, name: string, activeVersion: ActiveVersion) {
+    this.activeVersion = activeVersion;
     this.log = log;
     this.name = name;
   }
@@ -45,8 +48,7 @@ export class SkipCount {
     if (range === undefined || !hasTime()) return;
     const isLong = this.log.group.state.machine.ancestry.count(range[0] + 1, set.end) > UNFILTERED_PREVIEW_EVENTS;
     if (isLong && set.cursors.size === 0 && isUnfiltered(group.settings.filter)) return;
-    const firstDeferred = Math.min(...set.cursors.values());
-    const preview: Preview = { counters: new Map(), first: firstCounter, firstDeferred, through: range[0] - 1 };
+    const preview: Preview = { counters: new Map(), first: firstCounter, cursors: set.cursors, through: range[0] - 1 };
     this.preview = preview;
     try {
       await scanToCount(this.log, openFilter(group), [range[0], set.end], ({ events, through }) => {
@@ -86,16 +88,11 @@ export class SkipCount {
     let count = this.untaken;
     this.untaken = 0;
     if (group === undefined || firstCounter === this.next) return count;
-    const unsettled = (first: number, last: number): number =>
-      EventSet.unsettled(group, Math.max(first, feedThrough + 1), last).ranges.reduce(
-        (sum, [from, to]) => sum + ancestry.count(from, to),
-        0,
-      );
+    const unread = (first: number, last: number): number =>
+      countUnsettled(group, ancestry, Math.max(first, feedThrough + 1), last);
     const { counters = [], first = firstCounter, through = firstCounter } = this.preview ?? {};
-    const unread = unsettled(through + 1, firstCounter - 1);
-    count += unsettled(this.next, first - 1) + unread;
-    if (this.preview !== undefined)
-      count += estimateDeferred(this.preview, ancestry.count(through + 1, firstCounter - 1) - unread, ancestry);
+    count += unread(this.next, first - 1) + unread(through + 1, firstCounter - 1);
+    count += this.unseenDeferred(group, firstCounter - 1);
     for (const [namespace, each] of counters) {
       const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
       count += each.filter((counter) => counter >= next && counter < firstCounter).length;
@@ -104,16 +101,37 @@ export class SkipCount {
     this.next = firstCounter;
     return count;
   }
+
+  /**
+   * Returns how many removed events up to `end` may have had deferred keys without being in the preview. The position
+   * and the settled ranges cover these events, so they would otherwise count as settled.
+   */
+  private unseenDeferred(group: ConsumerGroup, end: number): number {
+    const { preview } = this;
+    const { ancestry } = this.log.group.state.machine;
+    const passed = (first: number, last: number): number =>
+      first > last ? 0 : ancestry.count(first, last) - countUnsettled(group, ancestry, first, last);
+    const start = Math.max(this.next, firstUncountedOf(group));
+    // Without `countedBefore`, each new runner would count the same events again.
+    const isKnown = this.next > 1 || this.activeVersion.has(FEATURES.expiredBacklogs);
+    const before = isKnown ? passed(start, preview === undefined ? end : preview.first - 1) : 0;
+    if (preview === undefined) return before;
+    const deferredSince = group.deferred?.filter(([key]) => !preview.cursors.has(key));
+    const unseen = Math.min(end + 1, Math.max(preview.first, firstUncountedOf(group, deferredSince)));
+    const after = passed(Math.max(start, preview.through + 1), unseen - 1);
+    return before + Math.ceil(after * deferredShare(preview, ancestry)) + passed(unseen, end);
+  }
 }
 
-/**
- * Estimates how many of the `passed` events after an incomplete preview were deferred, by extrapolating from the
- * preview. These events lie before the consumer group's position, so they would otherwise count as settled.
- */
-function estimateDeferred({ counters, firstDeferred, through }: Preview, passed: number, ancestry: Ancestry): number {
-  if (passed <= 0 || through < firstDeferred) return 0;
+function countUnsettled(group: ConsumerGroup, ancestry: Ancestry, first: number, last: number): number {
+  if (first > last) return 0;
+  return EventSet.unsettled(group, first, last).ranges.reduce((sum, [from, to]) => sum + ancestry.count(from, to), 0);
+}
+
+/** The fraction of a preview's events that had deferred keys, or 1 if it found none to extrapolate from. */
+function deferredShare({ counters, cursors, through }: Preview, ancestry: Ancestry): number {
   const deferred = [...counters].reduce((sum, [namespace, each]) => sum + (namespace === '' ? 0 : each.length), 0);
-  return Math.round((passed * deferred) / Math.max(1, ancestry.count(firstDeferred, through)));
+  return deferred === 0 ? 1 : deferred / ancestry.count(Math.min(...cursors.values()), through);
 }
 
 function isUnfiltered(filter: StoredFilter): boolean {

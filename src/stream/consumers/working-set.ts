@@ -1,6 +1,12 @@
 import { withTimeout } from '../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS } from '../../base/index.js';
-import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  firstUncountedOf,
+  mergeRanges,
+  without,
+} from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
@@ -234,6 +240,7 @@ export class WorkingSet {
       else this.advanceLane(open);
     }
     this.readAhead.closed(hasCarried ? settled.filter(({ isCarried }) => !isCarried) : settled);
+    if (settled.some(this.isRemovedBacklog)) this.passCounted();
     this.options.plan();
     this.schedulePositionCommit();
   }
@@ -265,6 +272,7 @@ export class WorkingSet {
       onRemoved: (firstCounter) => {
         this.drop(({ key }) => key < firstCounter, true);
         this.passRemoved(firstCounter);
+        this.passCounted();
         if (lanes.parkedHolds?.remove((copy) => copy < firstCounter) === true) this.releaseUnheld();
       },
       onHoldsRead: () => this.releaseUnheld(),
@@ -376,6 +384,22 @@ export class WorkingSet {
     if (position >= firstCounter - 1 || this.progress.openCount === 0) return;
     const held = this.held().map(({ key }): CounterRange => [key, key]);
     this.progress.pass({ gaps: without([[position + 1, firstCounter - 1]], mergeRanges(held)) });
+    this.commitSkips();
+  }
+
+  private readonly isRemovedBacklog = ({ reloadedFor, key }: OpenEvent): boolean =>
+    reloadedFor !== undefined && key < this.readAhead.firstCounter;
+
+  /** Records how far the losses of deferred keys are counted. A running job can still be handled or lost. */
+  private passCounted(): void {
+    const { log, group, activeVersion } = this.source;
+    const first = firstUncountedOf(log.group.state.machine.groups.get(group.name) ?? group);
+    const { firstCounter } = this.readAhead;
+    if (first >= firstCounter || !activeVersion.has(FEATURES.expiredBacklogs)) return;
+    const running = this.held().filter(this.isRemovedBacklog);
+    const countedBefore = running.reduce((least, { key }) => Math.min(least, key), firstCounter);
+    if (countedBefore <= first) return;
+    this.progress.pass({ countedBefore });
     this.commitSkips();
   }
 
