@@ -18,6 +18,8 @@ export const CONSUMER_LIMITS = {
   shortRatePeriodMs: 1000,
   /** The replayed events of one consumer group that retention removes in one step. */
   expiringReplays: 16_384,
+  /** The same for failed and postponed jobs. Dropping one blocks the event loop for about 10 µs. */
+  expiringJobs: 4096,
   /** How long the reserved slots of a rate limit can be used. */
   rateReservationMs: 1000,
   /** How long an event may wait behind a postponed job before its consumer group counts as stalled. */

@@ -18,7 +18,7 @@ interface Applied {
 }
 
 interface Removal {
-  /** Lowers the first retained counter, so that no pending scheduled event or unrecorded replay is removed. */
+  /** Lowers the first retained counter, to keep pending scheduled events and to expire many jobs in steps. */
   firstToKeep(wanted: number): Promise<number>;
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
@@ -39,7 +39,7 @@ interface PlannedRemoval {
  * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
  * commits it in a record, so it takes effect at the same log position on every replica. This costs one lookup and one
  * record, however many events are removed. The leader does not wait for followers. A follower that needs deleted
- * records gets a snapshot.
+ * records gets a snapshot. A removal that would drop many jobs is split into steps, which do not wait for the interval.
  *
  * Without new appends there are no checks, so the Raft group can quiesce. Expiry by age has a separate deadline.
  */
@@ -138,7 +138,7 @@ export class Retention {
   }
 
   private async enforce(): Promise<void> {
-    const { group, initialSettings } = this.options;
+    const { group, clock, initialSettings } = this.options;
     if (!group.isEstablishedLeader) return;
     const { appliedIndex, nextCounter, settings, ancestry } = this.state;
     if (settings === undefined) {
@@ -159,6 +159,7 @@ export class Retention {
       const limit = hold !== undefined && firstCounter <= this.firstAfter(hold) ? hold.index : applied.index;
       if (index !== undefined)
         await this.removal.removeBefore({ firstCounter, index: logIndex(Math.min(index, limit)) });
+      if (firstCounter < allowed && firstOf(group).firstCounter >= firstCounter) this.nextCheckMs = clock.nowMs();
     }
     const { maxAgeMs } = this.state.settings ?? {};
     // No timer is needed if a pending scheduled event is holding back retention. Its release or cancellation appends a

@@ -283,12 +283,16 @@ function failedAfter(
   for (const [counter] of progress.failed) affected.push([counter, counter]);
   if (deferred !== before.deferred)
     for (const [, next] of before.deferred ?? []) if (!isCursor(next)) affected.push([next, next]);
-  for (const range of affected)
+  for (const range of affected) {
+    // Retention can settle a great many at once, so neighbours are removed together.
+    let first: number | undefined;
     for (const [counter] of entriesOf<FailedEvent>(failed, range)) {
       const isSettled = counter <= position || rangeAt(settled, counter) !== undefined;
-      if (isSettled && !isIn(replays, counter) && !isCursor(counter))
-        failed = withoutEntries(failed, [counter, counter]);
+      if (isSettled && !isIn(replays, counter) && !isCursor(counter)) first ??= counter;
+      else if (first !== undefined) [failed, first] = [withoutEntries(failed, [first, counter - 1]), undefined];
     }
+    if (first !== undefined) failed = withoutEntries(failed, [first, range[1]]);
+  }
   return failed;
 }
 

@@ -24,7 +24,7 @@ import type { EventIndex } from '../event-index/index.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
-import { recordExpiringReplays } from './expiring-replays.js';
+import { limitExpiringJobs, recordExpiringReplays } from './expiring-jobs.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './local-group.js';
@@ -115,8 +115,12 @@ export class Consumers {
     return healthOf({ group: state, stats, waits, incarnation: group.incarnation, maxAgeMs, clock });
   }
 
-  /** @internal Lowers the first retained counter, so that no replayed job is removed without a record of it. */
+  /** @internal Lowers the first retained counter, so that a removal drops few waiting jobs and no unrecorded replay. */
   async firstToKeep(wanted: number): Promise<number> {
+    return await this.recordReplays(limitExpiringJobs(this.log, wanted));
+  }
+
+  private async recordReplays(wanted: number): Promise<number> {
     if (!this.options.activeVersion.has(FEATURES.expiringReplays)) return wanted;
     return await recordExpiringReplays(this.log, wanted);
   }
@@ -135,7 +139,7 @@ export class Consumers {
         .prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await this.unparks.run(async () => {
       // More events may have been replayed meanwhile. If they are too many, their record triggers another check.
-      if ((await this.firstToKeep(firstKept)) === firstKept) await remove();
+      if ((await this.recordReplays(firstKept)) === firstKept) await remove();
     });
     // Start a runner to commit the count of skipped events. If the stream has `maxBytes`, that write could make
     // retention remove more events, so wait until a consumer joins or the state has grown large.

@@ -358,7 +358,8 @@ export class WorkingSet {
    * settled.
    */
   private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
-    const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
+    const waiting: OpenEvent[] = [];
+    for (const lane of this.lanes.all()) for (const open of this.lanes.takeWaiting(lane, isRemoved)) waiting.push(open);
     this.skip(this.backoffs.take(isRemoved).concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
   }
 

@@ -4,6 +4,7 @@ import { LIMITS, present } from '../../../src/base/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.js';
 import { ActiveVersion } from '../../../src/operations/index.js';
+import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
@@ -92,6 +93,18 @@ test('erasure and retention remove unloaded jobs, and a new order keeps the othe
   await group.update({ order: 'none' });
   await group.finish(group.stream.consumers.retryNow('a', undefined, all));
   assert.equal(await drain(group, member), COUNT - 6);
+});
+
+test('many waiting jobs expire in steps, with no pause between them', async (context) => {
+  const { expiringJobs } = LIMITS;
+  context.after(() => Object.assign(LIMITS, { expiringJobs }));
+  Object.assign(LIMITS, { expiringJobs: 9 });
+  const group = await crowded();
+  await group.work(await group.join(), isStuck);
+  const { mock } = context.mock.method(ProgressCommitter.prototype, 'pass');
+  await group.retain(1);
+  const steps = mock.calls.flatMap(({ arguments: [{ skipped }] }) => skipped || []);
+  assert.deepEqual([steps, group.state.skipped], [[9, 9, 9, 9, 4], COUNT]);
 });
 
 for (const cause of ['at the limit of waiting jobs', 'before cluster version 7'])

@@ -1,7 +1,20 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, firstWhere, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, groupCommand, isIn } from '../../machine/stream/index.js';
+import { firstOf } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { type CountedLog, scanToCount } from './tally.js';
+
+/** Returns the counter, at most `wanted`, before which no consumer group has too many waiting jobs to drop at once. */
+export function limitExpiringJobs({ group }: CountedLog, wanted: number): number {
+  const { firstCounter } = firstOf(group);
+  let firstKept = wanted;
+  for (const state of group.state.machine.groups.all()) {
+    if (firstKept - Math.max(firstCounter, state.position + 1) <= LIMITS.expiringJobs) continue;
+    const retained = firstWhere(state.failed, ([counter]) => counter >= firstCounter);
+    firstKept = Math.min(firstKept, state.failed[retained + LIMITS.expiringJobs]?.[0] ?? firstKept);
+  }
+  return firstKept;
+}
 
 /**
  * Commits the counters of the replayed copies before `wanted`, because the state's ranges do not reveal how many jobs a
