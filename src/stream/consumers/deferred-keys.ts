@@ -111,8 +111,8 @@ export class DeferredKeys {
   }
 
   /**
-   * Reads a key's next events. If there are none and the feed has caught up, the key is no longer deferred. If retention
-   * passes `firstCounter` and the cursor meanwhile, the cursor stays, so that the caller can count the loss first.
+   * Reads a key's next events. If there are none and the feed has caught up, the key is no longer deferred. If
+   * retention passes `firstCounter` and the cursor meanwhile, the cursor stays until the caller has counted the loss.
    */
   async reload(
     deferred: Deferred,

@@ -52,7 +52,7 @@ test('a backlog counts if there was no time to read it before it expired', async
 });
 
 for (const isHandled of [true, false])
-  test(`a job of a backlog expires while it runs, and is ${isHandled ? 'handled' : 'lost with its leader'}`, async () => {
+  test(`a reloaded job expires while it runs, and is ${isHandled ? 'handled' : 'lost with its leader'}`, async () => {
     const group = await stuck();
     await group.retain(40);
     const member = await group.join();
