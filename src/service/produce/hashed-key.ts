@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { type Caller, UNNAMED_PRINCIPALS } from '../../base/index.js';
 import { checkIdempotencyKey, type HashedKey, KEY_HASH_BYTES } from '../../event/index.js';
 
@@ -21,8 +21,5 @@ export function hashesOfKey(caller: Caller, key: string): Pick<HashedKey, 'hash'
 }
 
 function hashOf(principal: string, key: string): Uint8Array {
-  return createHash('sha256')
-    .update(JSON.stringify([principal, key]))
-    .digest()
-    .subarray(0, KEY_HASH_BYTES);
+  return hash('sha256', JSON.stringify([principal, key]), 'buffer').subarray(0, KEY_HASH_BYTES);
 }
