@@ -11,6 +11,8 @@ const OUTPUT_CHARACTERS_MAX = 20_000;
 const LOADING_TIMEOUT_MS = 300_000;
 const NODE_ARGUMENTS = [
   '--enable-source-maps',
+  // `collectGarbage` needs it on a version of Node.js whose V8 flags are untested.
+  '--expose-gc',
   '--require',
   fileURLToPath(new URL('untracked-promises.cjs', import.meta.url)),
   `--test-reporter=${new URL('batch-reporter.mjs', import.meta.url)}`,

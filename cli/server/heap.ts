@@ -1,7 +1,10 @@
-/** V8 tuning for a server process. A program that embeds a node keeps its own settings. */
+/**
+ * V8 tuning for a server process. A program that embeds a node keeps its own settings. docs/internals/v8-flags.md gives
+ * the measured effect of each flag.
+ */
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { collectGarbage } from '../../src/platform/index.js';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { collectGarbage, setV8Flag } from '../../src/platform/index.js';
 import { releaseFreedMemory } from './native-memory.js';
 
 /**
@@ -22,25 +25,19 @@ const HEAP_BYTES = 100 * 1024 * 1024;
  */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 
-/**
- * Above this heap size, V8 also compacts aggressively. Such a collection discards optimized code, which slows a node to
- * a third for a second or two, so the garbage of a steady load must stay below this size.
- */
-const COMPACTED_HEAP_BYTES = 128 * 1024 * 1024;
-
 /** Limits heap growth. See {@link HEAP_BYTES}. */
 export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
     // The young generation may have outgrown its target during startup.
-    return growthFlags(totalBytes - Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES), usedBytes);
+    const excessBytes = Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES);
+    return `--heap-growing-percent=${growthPercent(totalBytes - excessBytes, usedBytes)}`;
   });
 }
 
-function growthFlags(totalBytes: number, usedBytes: number): string {
-  const compaction = totalBytes > COMPACTED_HEAP_BYTES ? '--optimize-for-size' : '--no-optimize-for-size';
-  if (totalBytes > HEAP_BYTES) return `${compaction} --heap-growing-percent=30`;
-  return `${compaction} --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
+function growthPercent(totalBytes: number, usedBytes: number): number {
+  if (totalBytes > HEAP_BYTES) return 30;
+  return usedBytes < SMALL_HEAP_BYTES ? 300 : 100;
 }
 
 /** Re-evaluates a V8 flag after each collection, because that is when V8 reads its growth limits. */
@@ -50,7 +47,7 @@ function setAfterCollections(choose: () => string): void {
     const flag = choose();
     if (flag === chosen) return;
     chosen = flag;
-    setFlagsFromString(flag);
+    setV8Flag(flag);
   };
   new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
   adjust();
@@ -59,19 +56,11 @@ function setAfterCollections(choose: () => string): void {
 /**
  * Keeps V8's young generation small, like `node --max-semi-space-size=4`. That flag is read only at startup, so this
  * adjusts the growth factor instead, which V8 reads whenever it grows the semi-spaces after a collection. Does nothing
- * if the process was started with an explicit size.
+ * if the process was started with an explicit size. Growth during startup remains until {@link collectAfterBursts}.
  */
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
   setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * SEMI_SPACE_BYTES ? 2 : 1}`);
-}
-
-/**
- * Collects the young generation on the main thread. A collection takes about a millisecond, so helper threads cost
- * more CPU time than they save, and on a busy machine the main thread would wait for them to be scheduled.
- */
-export function scavengeWithoutThreads(): void {
-  setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping');
 }
 
 let isToolLimited = false;
@@ -81,7 +70,6 @@ export function limitHeapOfTool(): void {
   if (isToolLimited) return;
   isToolLimited = true;
   keepYoungGenerationSmall();
-  scavengeWithoutThreads();
   keepHeapBounded();
   void releaseFreedMemory();
 }
@@ -91,13 +79,12 @@ function youngBytes(): number {
 }
 
 /**
- * Lowers the JIT threshold on Node.js 20, which optimizes a function only after about ten thousand calls. A node calls
- * hundreds of small functions once per log entry, so it would run at half speed for its first minute. Later versions
- * have an intermediate tier and lack this flag. Does nothing if the process was started with an explicit budget.
+ * Lowers the threshold of V8's optimizing compiler, which by default waits for thousands of calls. A node calls hundreds
+ * of small functions once per log entry, so it would need minutes of full load to reach its speed.
  */
 export function optimiseEarly(): void {
-  if (process.execArgv.some((option) => option.startsWith('--interrupt-budget='))) return;
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
+  setV8Flag('--interrupt-budget=12000', [20]);
+  setV8Flag('--invocation-count-for-turbofan=600', [22, 24]);
 }
 
 const SAMPLE_MS = 8000;
@@ -175,7 +162,7 @@ async function collectAndShrink(): Promise<void> {
 
 /** Without compaction, the few objects that outlive a burst keep all of its pages allocated. */
 function collectAndCompact(): void {
-  setFlagsFromString('--compact-on-every-full-gc');
+  setV8Flag('--compact-on-every-full-gc');
   collectGarbage();
-  setFlagsFromString('--no-compact-on-every-full-gc');
+  setV8Flag('--no-compact-on-every-full-gc');
 }

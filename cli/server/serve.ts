@@ -17,13 +17,7 @@ import { collect } from '../command-word.js';
 import { acceptSupervision } from '../dev/supervised-node.js';
 import { EXIT, printError } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
-import {
-  collectAfterBursts,
-  keepHeapBounded,
-  keepYoungGenerationSmall,
-  optimiseEarly,
-  scavengeWithoutThreads,
-} from './heap.js';
+import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
 import { releaseFreedMemory } from './native-memory.js';
 import { stopRequest } from './stop-requests.js';
 
@@ -96,7 +90,6 @@ async function serve(flags: Flags): Promise<number> {
   });
   if ('config' in resolution) {
     keepYoungGenerationSmall();
-    scavengeWithoutThreads();
     keepHeapBounded();
     collectAfterBursts();
     void releaseFreedMemory();

@@ -1,14 +1,11 @@
-import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { setV8Flag } from './v8-flags.js';
 
-let gc: (() => void) | undefined;
+let gc: (() => void) | undefined = globalThis.gc;
 
-/** Forces a full garbage collection of this thread's heap. */
+/** Forces a full garbage collection of this thread's heap. An untested version of Node.js needs `--expose-gc`. */
 export function collectGarbage(): void {
-  if (gc === undefined) {
-    setFlagsFromString('--expose-gc');
-    gc = runInNewContext('gc');
-  }
+  if (gc === undefined && setV8Flag('--expose-gc')) gc = runInNewContext('gc');
   gc?.();
 }
 

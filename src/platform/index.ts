@@ -10,3 +10,4 @@ export * from './page-cache.js';
 export * from './processes.js';
 export * from './system.js';
 export * from './threads.js';
+export * from './v8-flags.js';

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { it } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { programArguments } from '../support/processes/program.js';
+
+const FIXTURE = fileURLToPath(new URL('../support/processes/v8-flag-fixture.ts', import.meta.url));
+
+for (const [title, version, options, expected] of [
+  ['sets a flag on a tested major version', '24.1.0', [], 'true function'],
+  ['sets no flag between tested major versions', '23.1.0', [], 'false undefined'],
+  ['sets no flag on a later major version', '240.0.0', [], 'false undefined'],
+  ['keeps a value from the command line', '24.1.0', ['--no-expose_gc'], 'false undefined'],
+] as const) {
+  it(title, async () => {
+    const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(FIXTURE), version]);
+    assert.equal(stdout, expected);
+  });
+}
