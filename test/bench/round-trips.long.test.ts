@@ -71,6 +71,20 @@ for (const [name, form] of Object.entries(FORMS))
       assert.ok(waitFor <= 3.5, `waitFor took ${waitFor} round trips`);
     });
 
+test('queued commands take no more round trips between distant regions', async () => {
+  const factor = 4;
+  const trips = await inSimulatedTime(1, async () => {
+    using distance = simulateDistance();
+    await using cluster = await createTestCluster({ nodes: 3 });
+    const client = cluster.connect();
+    distance.oneWayMs = (factor * TRIP_MS) / 2;
+    const command = () => FORMS['an untyped client'].counter(client, 'hot').change(() => [added('hot')]);
+    await command();
+    return await tripsOf(() => Promise.all(times(20, command)));
+  });
+  assert.equal(trips / factor, 20 * 2 + 2);
+});
+
 async function tripsOf(action: () => Promise<unknown>): Promise<number> {
   const startMs = performance.now();
   await action();

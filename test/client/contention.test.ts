@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { Contender } from '../../src/client/aggregates/contention.js';
+import { Scope } from '../../src/client/aggregates/scope.js';
 import { SharedAggregateState } from '../../src/client/aggregates/shared-state.js';
 
 const COUNTER = [{ scope: { name: '/counter' } }];
@@ -74,4 +75,13 @@ test('a command that keeps losing slows down until its deadline, even if attempt
   });
   await assert.rejects(losing, { code: 'CONDITION_FAILED', message: /for 1500 ms/ });
   assert.deepEqual(waitsMs, [...new Array(50).keys(), 50, 50, 50, 50, 50]);
+});
+
+test('aggregates with one glob and different tags do not wait for each other', async (context) => {
+  const client = { timeoutMs: 30_000, closing: new AbortController().signal, aggregates: new SharedAggregateState() };
+  const [hot, other] = ['a', 'b'].map((tag) => [{ scope: new Scope({ glob: '/seats', tags: [tag] }) }]);
+  const contender = new Contender(client, hot, undefined);
+  context.after(() => contender.leave());
+  await contender.lost(CONFLICT, hot);
+  assert.equal(new Contender(client, other, undefined).begin(), undefined);
 });

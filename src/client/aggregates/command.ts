@@ -131,12 +131,12 @@ export class Command<In> {
       const checking = this.checkTags();
       // The check runs during the load. Its result does not matter if the load fails or finds a receipt.
       checking?.catch(() => undefined);
-      const earlier = await this.begin();
+      let earlier = await this.begin();
+      if (checking !== undefined) earlier ??= await checking.catch((error: unknown) => this.receiptOrThrow(error));
       if (earlier !== undefined) return await this.repeated(earlier);
       // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
       // Another client may have done the read.
       for (const { history } of this.loads) this.target.context.incarnation.observe(history.incarnation);
-      if (checking !== undefined) await checking;
       for (;;) {
         const attempt = await this.attempt();
         if (attempt.kind === 'appended') return attempt.outcome;
@@ -169,7 +169,12 @@ export class Command<In> {
     const [found, results] = await Promise.all([finding, Promise.allSettled(loading)]);
     const failed = results.find((result) => result.status === 'rejected');
     if (found !== undefined || failed === undefined) return found;
-    return (await this.findReceipt()) ?? Promise.reject(failed.reason);
+    return await this.receiptOrThrow(failed.reason);
+  }
+
+  /** A retry must not fail because an unconfirmed lookup has missed its key. */
+  private async receiptOrThrow(error: unknown): Promise<Receipt> {
+    return (await this.findReceipt()) ?? Promise.reject(error);
   }
 
   /** Another client's aggregate is read with that client's permissions, so it shares no events with this one's. */
@@ -242,13 +247,13 @@ export class Command<In> {
     return (changed.length > 0 ? changed : this.loads).map(({ reader }) => reader);
   }
 
-  private checkTags(): Promise<unknown> | undefined {
+  private checkTags(): Promise<undefined> | undefined {
     let checks: Promise<void>[] | undefined;
     for (const { reader } of this.loads) {
       const check = reader.fold.model.tagCheck?.requireComplete(this.options.signal);
       if (check !== undefined) checks = [...(checks ?? []), check];
     }
-    return checks && Promise.all(checks);
+    return checks && Promise.all(checks).then(() => undefined);
   }
 
   private checkPosition(): void {
@@ -271,6 +276,7 @@ export class Command<In> {
     events: readonly NewEvent[],
   ): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
+    this.contender.decided();
     const conditions = this.contender.withTurn(
       this.loads.map(({ condition }) => condition),
       this.spareMs,

@@ -5,10 +5,11 @@ import { abortable, pause } from '../connection/signals.js';
 import type { Handover, Queue } from './shared-state.js';
 
 /**
- * How long one attempt may make the next queued command wait. The limit prevents a deadlock if the running `decide` is
- * waiting for that next command.
+ * How long an attempt may make the next queued command wait until it has decided, and then for its append. The first
+ * limit prevents a deadlock if `decide` is waiting for that next command. The second covers two round trips between
+ * continents.
  */
-const TURN_MS = 250;
+const TURN = { decideMs: 250, appendMs: 750 };
 
 /**
  * The backoff window is measured in attempts. Each conflict adds to it and each success shrinks it by a factor, so the
@@ -84,6 +85,13 @@ export class Contender {
     if (queues.size === 0) return undefined;
     const names = namesOf(this.readers).filter((name) => queues.has(name));
     return names.length === 0 ? undefined : this.takeTurn(names);
+  }
+
+  /** Keeps the turn during the append, with which the next command would only conflict. */
+  decided(): void {
+    if (this.turn === undefined) return;
+    clearTimeout(this.timer);
+    this.timer = setTimeout(this.turn.end, TURN.appendMs);
   }
 
   /**
@@ -202,7 +210,7 @@ export class Contender {
     }
     if (delayMs > 0) await pause(delayMs, [context.closing, this.signal]);
     this.attemptedMs = performance.now();
-    this.timer = setTimeout(() => turn?.end(), TURN_MS);
+    this.timer = setTimeout(() => turn?.end(), TURN.decideMs);
   }
 
   private adjust(next: (window: number) => number): void {

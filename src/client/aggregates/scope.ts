@@ -112,7 +112,10 @@ export class Scope {
 
   /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */
   get name(): string {
-    return this.namespace ?? (this.general?.condition.globs.join(', ') || JSON.stringify(this.of));
+    if (this.namespace !== undefined) return this.namespace;
+    const terms = this.general?.condition;
+    const isNarrowed = terms?.tags?.length || terms?.anyOf?.length;
+    return (!isNarrowed && terms?.globs.join(', ')) || JSON.stringify(this.of);
   }
 
   /**
