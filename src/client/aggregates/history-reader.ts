@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { askOnce } from '../connection/active-version.js';
+import { askOnce, isTooOld } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { linkSignals } from '../connection/signals.js';
@@ -99,7 +99,12 @@ export class HistoryReader<State> {
     const early = this.readBy(this.scope.subtree, { ...reading, signal }, keepBytes).finally(release);
     early.catch(() => undefined);
     await asking.finally(() => this.selector === this.scope.subtree || stop.abort());
-    return await (stop.signal.aborted ? this.readBy(undefined, reading, keepBytes) : early);
+    const readAgain = () => this.readBy(undefined, reading, keepBytes);
+    if (stop.signal.aborted) return await readAgain();
+    // The cluster may have raised its version between the two requests.
+    return await early.catch((error: unknown) =>
+      error instanceof FlotillaError && isTooOld(error) ? readAgain() : Promise.reject(error),
+    );
   }
 
   private async readBy(chosen: Selector | undefined, reading: Reading, keepBytes: number): Promise<Replayed<State>> {

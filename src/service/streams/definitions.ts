@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { mayMatchTemplate, parseEventId } from '../../event/index.js';
+import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.js';
 import { type Definition, definitionsCommand, mergedDefinitions } from '../../machine/stream/index.js';
 import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -48,14 +48,24 @@ async function sampleTags(
     throw new FlotillaError('UPGRADE_NEEDED', `${FEATURES.tagSamples.name} needs 0.5.0 or later on every member`);
   const stream = await findStream(streams, request.stream);
   requireIncarnation(stream, request.incarnation);
-  // A replica that is cut off could miss the events that lack a tag. After its first check, a client continues from
-  // the returned end, so it finds them next time.
-  const isFirst = request.queries.some(({ after }) => after === undefined);
-  await (isFirst ? stream.group.confirmReadIndex() : catchUpWithLeader(stream));
+  // A replaced leader could miss the events that lack a tag. If they would only cause a warning, the next check is soon
+  // enough: it continues from the returned end.
+  await (mayRefuseCommand(stream, request.queries) ? stream.group.confirmReadIndex() : catchUpWithLeader(stream));
   const reader = new Reader(readResources, signal);
   reader.maxWaitMs = LIMITS.indexRetriedWaitMs;
   await stream.index.admit({ patience: 'forward', maxWaitMs: reader.maxWaitMs, signal });
   return await tagSamples({ stream, scope, reader, definitions: visibleDefinitions(stream, scope) }, request.queries);
+}
+
+/** Whether it is a client's first check, or one for a tag that no migration has added to a recorded definition. */
+function mayRefuseCommand({ state }: Stream, queries: readonly proto.TagQuery[]): boolean {
+  const recorded = new Map(state.definitions.map(({ template, tags }) => [globOfTemplate(template), tags]));
+  return queries
+    .slice(0, LIMITS.tagQueries)
+    .some(
+      ({ glob, tagName, after }) =>
+        after === undefined || recorded.get(glob)?.every(({ name, pending }) => name !== tagName || pending),
+    );
 }
 
 function visibleDefinitions({ state: { definitions } }: Stream, scope: Scope | undefined): Definition[] {

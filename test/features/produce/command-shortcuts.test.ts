@@ -1,12 +1,18 @@
 /** Tests that the work that a command skips or starts early does not change its result. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { findReceipt } from '../../../src/client/produce/find-receipt.js';
+import { deferred } from '../../../src/client/produce/pending-batches.js';
+import { EventRead } from '../../../src/client/read/event-read.js';
+import { RaftGroup } from '../../../src/raft-group/raft-group.js';
 import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.js';
 import { KeyLookup } from '../../../src/stream/key-lookup.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
+import { importUsers, NEEDED, REGISTERED, release, UNTAGGED } from '../migration/fixture.js';
 
 const ADD = [{ namespace: '/a' }];
 const KEYED = { idempotencyKey: 'k' };
@@ -43,6 +49,60 @@ test('a command gets the first receipt even if a replaced leader has missed its 
     assert.equal((await command())?.id, id);
   }
   assert.equal(await counter(client).read(), 1);
+});
+
+test('a retry gets the first receipt even if its key was missed and a tag is now missing', async (context) => {
+  await using cluster = await startTestCluster();
+  captureWarnings(context);
+  await cluster.client.typed(UNTAGGED).migrate();
+  const { store, isTaken } = release(cluster.client);
+  const register = () => isTaken('ann').change(() => [store.event(REGISTERED, { id: 1 }, { email: 'ann' })], KEYED);
+  const { id } = await register();
+  await importUsers(cluster.client, 'bob');
+  context.mock.method(KeyLookup.prototype, 'findApplied', () => Promise.resolve(undefined), { times: 1 });
+  assert.equal((await register())?.id, id);
+});
+
+test('a replaced leader does not pass a tag check that can refuse a command', async (context) => {
+  await using cluster = await startTestCluster({ nodes: 3 });
+  captureWarnings(context);
+  await cluster.client.typed(UNTAGGED).migrate();
+  const { register } = release(cluster.connect());
+  assert.ok(await register('ann'));
+  const replaced = cluster.leader();
+  await cluster.partition([replaced]);
+  await importUsers(cluster.connect(), 'bob');
+  // The node has not noticed yet.
+  context.mock.getter(RaftGroup.prototype, 'isEstablishedLeader', function (this: RaftGroup) {
+    return this.self === replaced || this.role === 'leader';
+  });
+  await assert.rejects(register('bob'), NEEDED);
+});
+
+test('a burst of lookups waits in the client, like one of reads', async (context) => {
+  await using cluster = await startTestCluster();
+  const { client } = cluster;
+  await counter(client).change(() => ADD, KEYED);
+  const held = deferred<undefined>();
+  const { mock } = context.mock.method(KeyLookup.prototype, 'find', () => held.promise);
+  const limit = LIMITS.sessionUnansweredCalls;
+  const finding = Promise.all(Array.from({ length: 2 * limit }, (_, at) => client.findReceipt(`key ${at}`)));
+  // The append follows the lookups in the session.
+  await client.append(ADD);
+  const started = mock.callCount();
+  held.resolve(undefined);
+  await finding;
+  assert.deepEqual([started, mock.callCount()], [limit, 2 * limit]);
+});
+
+test('a first load starts again if it was refused just before the cluster raised its version', async (context) => {
+  await using cluster = await startTestCluster();
+  await cluster.client.append(ADD);
+  const refuse = (): never => {
+    throw new FlotillaError('UPGRADE_NEEDED', 'injected');
+  };
+  context.mock.method(EventRead.prototype, 'take', refuse, { times: 1 });
+  assert.equal(await counter(cluster.connect()).read(), 1);
 });
 
 test('a first command that appends nothing leaves no call open, which would keep the process alive', async () => {

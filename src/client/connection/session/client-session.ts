@@ -138,7 +138,7 @@ export class ClientSession implements Carrier {
   ): Promise<ResponseOf<Service, Name>> {
     const method = present(carriedMethodOf(service, name), 'a session carries the method');
     const call = new RequestCall(this, { method, connectTimeoutMs: timeoutMs, timeoutMs, closing }, request);
-    if (method === CARRIED.get) call.stream = (request as proto.GetRequest).stream;
+    if (method === CARRIED.get || method === CARRIED.findReceipt) call.stream = (request as { stream: string }).stream;
     this.start(call).cancelOnAbort([signal]);
     return call.next() as Promise<ResponseOf<Service, Name>>;
   }
