@@ -8,19 +8,19 @@ import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/young-generation-fixture.ts', import.meta.url));
 
-async function largestMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonly string[]): Promise<number> {
+async function youngMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonly string[]): Promise<number> {
   const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, ...programArguments(FIXTURE), mode]);
   return Number(stdout) / 2 ** 20;
 }
 
 it("limits V8's young generation to two 4 MiB semi-spaces", async () => {
-  const [bounded, unbounded] = await Promise.all([largestMiB('bounded'), largestMiB('unbounded')]);
+  const [bounded, unbounded] = await Promise.all([youngMiB('bounded'), youngMiB('unbounded')]);
   assert.equal(bounded <= 9, true, `${bounded} MiB`);
   assert.equal(unbounded > 9, true, `${unbounded} MiB: the fixture allocates too little`);
 });
 
 it('keeps a semi-space size set on the command line', async () => {
-  const chosen = await largestMiB('bounded', '--max-semi-space-size=8');
+  const chosen = await youngMiB('bounded', '--max-semi-space-size=8');
   assert.equal(chosen > 9 && chosen <= 17, true, `${chosen} MiB`);
 });
 

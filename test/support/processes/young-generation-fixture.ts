@@ -1,5 +1,5 @@
 /**
- * Prints the peak size of V8's young generation in bytes, under a workload with many surviving objects.
+ * Prints the final size of V8's young generation in bytes, under a workload with many surviving objects.
  * Usage: `young-generation-fixture.ts bounded|unbounded`
  */
 import { Session } from 'node:inspector/promises';
@@ -15,14 +15,13 @@ await session.post('HeapProfiler.collectGarbage');
 clearInterval(keepAlive);
 
 if (process.argv[2] === 'bounded') keepYoungGenerationSmall();
-let largest = 0;
+const sizes: number[] = [];
 let kept: object[] = [];
 for (let round = 0; round < 400; round++) {
   for (let at = 0; at < 10_000; at++) kept.push({ round, at, text: `${at}` });
   if (round % 5 === 0) kept = [];
-  // Measure the capacity, because on Node.js 24 `space_size` also counts pinned pages of the last collection.
-  for (const { space_name: name, space_used_size: used, space_available_size: free } of getHeapSpaceStatistics())
-    if (name === 'new_space') largest = Math.max(largest, 2 * (used + free));
+  sizes.push(getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0);
   await turn();
 }
-process.stdout.write(`${largest}`);
+// The semi-spaces only grow under this load, but Node.js 24 briefly adds the pages that a collection has pinned.
+process.stdout.write(`${sizes.slice(-100).sort((a, b) => a - b)[50]}`);
