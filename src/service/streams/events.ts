@@ -70,12 +70,19 @@ export interface OpenedAs extends OpenedProducer {
   readonly incarnation: string;
 }
 
+interface FindReceiptRequest {
+  stream: string;
+  idempotencyKey: string;
+  /** @internal Lets a leader that has this event counter answer without a majority. */
+  minCounter?: number | undefined;
+}
+
 /** Appends and reads events. */
 export class EventUseCases {
   /** Returns an event by id. An id past the local end is NOT_FOUND only after a majority confirms that end. */
   readonly get: Call<GetRequest, Event>;
   /** Returns the receipt of the caller's append with an idempotency key. By default, a majority confirms it. */
-  readonly findReceipt: Call<proto.FindReceiptRequest, Receipt | undefined>;
+  readonly findReceipt: Call<FindReceiptRequest, Receipt | undefined>;
   /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
   readonly readInto: StreamingCall<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
@@ -169,7 +176,7 @@ export class EventUseCases {
 
   private async findReceiptHere(
     { caller, scope, view }: CallContext,
-    request: proto.FindReceiptRequest,
+    request: FindReceiptRequest,
   ): Promise<Receipt | undefined> {
     const { admission, streams } = this.options;
     admission.requireOpen();
