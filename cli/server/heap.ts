@@ -79,8 +79,8 @@ function youngBytes(): number {
 }
 
 /**
- * Lowers the threshold of V8's optimizing compiler, which by default waits for thousands of calls. A node calls hundreds
- * of small functions once per log entry, so it would need minutes of full load to reach its speed.
+ * Lowers the threshold of V8's optimizing compiler, which by default waits for thousands of calls. A node calls
+ * hundreds of small functions once per log entry, so it would need minutes of full load to reach its speed.
  */
 export function optimiseEarly(): void {
   setV8Flag('--interrupt-budget=12000', [20]);
