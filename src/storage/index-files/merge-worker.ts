@@ -73,6 +73,8 @@ async function merge(id: number, directory: string, job: MergeJob): Promise<void
 }
 
 lowerThreadPriority();
+// The first transfer makes V8 discard all optimized code that reads a buffer, so do it before there is any.
+free(new Uint8Array(1));
 
 parentPort?.on('message', (request: MergeRequest) => {
   const slices = running.get(request.id);
