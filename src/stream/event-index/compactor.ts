@@ -7,6 +7,8 @@ import { plainBytesOf } from './merge-policy.js';
 import type { Run } from './run.js';
 
 const QUIET_TICKS = 2;
+/** Half of the time after which an unused index closes. */
+const UNUSED_TICKS = 5;
 
 interface CompactedIndex {
   readonly tree: IndexTree | undefined;
@@ -18,6 +20,8 @@ interface CompactedIndex {
 export class Compactor {
   /** Whether anything has changed since merges were last planned. */
   isDue = false;
+  /** The ticks since the last query or update. */
+  unusedTicks = 0;
   private readonly options: EventIndexOptions;
   private readonly index: CompactedIndex;
   /**
@@ -44,7 +48,8 @@ export class Compactor {
     const { pace } = this;
     pace.quietTicks = pace.bytes < LIMITS.indexQuietBytes ? pace.quietTicks + 1 : 0;
     pace.bytes = 0;
-    this.isDue ||= pace.quietTicks === QUIET_TICKS;
+    this.unusedTicks++;
+    this.isDue ||= pace.quietTicks === QUIET_TICKS || this.unusedTicks === UNUSED_TICKS;
   }
 
   startIfDue(tree: IndexTree): void {
@@ -69,6 +74,7 @@ export class Compactor {
         removedThrough: log.begin.index,
         isQuiet: this.isQuiet,
         isBuilding: lag.isBuilding,
+        isInUse: this.unusedTicks < UNUSED_TICKS,
         isAllowed,
       });
       if (inputs.length === 0) return;

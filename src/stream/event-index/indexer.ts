@@ -94,9 +94,10 @@ export class Indexer implements BudgetUser {
     return (awaitsMerges || isOutrun || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
   }
 
-  /** Keeps the index open, and slows a conversion down. */
+  /** Keeps the index open, slows a conversion down, and postpones compression. */
   markUsed(): void {
     this.usedMs = this.options.clock.nowMs();
+    this.compactor.unusedTicks = 0;
   }
 
   /** Call after records were applied or removed. */

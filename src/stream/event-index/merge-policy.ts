@@ -13,6 +13,8 @@ const SIZE_RATIOS = { building: 14.5, busy: 6.5, small: 2.5, quiet: 0.5 };
 const SMALL_RUN_BYTES = MiB;
 /** While writes are light, even two runs are merged once they reach this size together. */
 const PAIR_BYTES = 64 * MiB;
+/** Compression only saves disk space, and competes with requests. Up to this much waits for a merge or a pause. */
+const UNCOMPRESSED_BYTES = 32 * MiB;
 
 export interface MergeTerms {
   /** Retention has removed the records up to this log index. */
@@ -21,13 +23,15 @@ export interface MergeTerms {
   readonly isQuiet: boolean;
   /** Whether many more runs are about to follow, because existing records are being indexed. */
   readonly isBuilding?: boolean;
+  /** Whether the index was recently queried or updated. */
+  readonly isInUse?: boolean;
   /** Whether these runs may be merged now. */
   readonly isAllowed: (inputs: readonly Run[]) => boolean;
 }
 
 /** Chooses the consecutive runs to merge next, if any. */
 export function runsToMerge(all: readonly Run[], terms: MergeTerms): Run[] {
-  const { removedThrough, isBuilding = false, isAllowed } = terms;
+  const { removedThrough, isBuilding = false, isInUse = false, isAllowed } = terms;
   const isQuiet = terms.isQuiet && !isBuilding;
   const runs = all.filter(({ tail }) => tail.index > removedThrough);
   let newerBytes = plainBytesOf(runs);
@@ -41,7 +45,8 @@ export function runsToMerge(all: readonly Run[], terms: MergeTerms): Run[] {
   }
   const plain = isQuiet ? runs.findIndex((run) => run.awaitsCompression && run.plainBytes >= SMALL_RUN_BYTES) : -1;
   const compressed = plain === -1 ? [] : runs.slice(plain, plain + INPUTS_MAX);
-  if (plain !== -1 && isAllowed(compressed)) return compressed;
+  const canWait = isInUse && plainBytesOf(runs.filter((run) => run.awaitsCompression)) <= UNCOMPRESSED_BYTES;
+  if (plain !== -1 && !canWait && isAllowed(compressed)) return compressed;
   // Rewriting a run that has mostly expired frees the space of its expired postings.
   return runs.slice(0, 1).filter((run) => removedThrough > (run.after + run.tail.index) / 2 && isAllowed([run]));
 }
