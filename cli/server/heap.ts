@@ -148,7 +148,7 @@ function usage(): { readonly processorMs: number; readonly bytes: number } {
 /** GC observers run only between event loop iterations, so the young generation may have doubled several times. */
 function collect(): void {
   if (youngBytes() > 3 * SEMI_SPACE_BYTES && process.features.inspector) void collectAndShrink();
-  else collectAndCompact();
+  else collectGarbage();
 }
 
 /** Only the inspector can request a collection that shrinks the young generation. It takes twice as long. */
@@ -158,11 +158,4 @@ async function collectAndShrink(): Promise<void> {
   session.connect();
   // Disconnecting inside the inspector's callback would hang.
   session.post('HeapProfiler.collectGarbage', () => setImmediate(() => session.disconnect()));
-}
-
-/** Without compaction, the few objects that outlive a burst keep all of its pages allocated. */
-function collectAndCompact(): void {
-  setV8Flag('--compact-on-every-full-gc');
-  collectGarbage();
-  setV8Flag('--no-compact-on-every-full-gc');
 }
