@@ -55,6 +55,7 @@ const CHECKS = [
       'test/run.mjs',
       'test/house/tidy.test.ts',
       'test/house/errors.test.ts',
+      'test/house/protocol-docs.test.ts',
       'test/house/deployment.test.ts',
     ],
   },

@@ -85,5 +85,13 @@ function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Set
 
 /** Builds any response except `joined`. */
 export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
-  return { response, incarnation: '', tracksLeases: false, followsChanges: false, defersCommits: false, full: false };
+  return {
+    response,
+    incarnation: '',
+    tracksLeases: false,
+    followsChanges: false,
+    defersCommits: false,
+    full: false,
+    skipped: 0,
+  };
 }

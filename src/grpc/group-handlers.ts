@@ -219,7 +219,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
     return {
       ...responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs }),
       full: answer.isFull === true,
-      skipped: answer.skipped,
+      skipped: answer.skipped ?? 0,
     };
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
   const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;

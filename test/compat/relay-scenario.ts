@@ -334,7 +334,9 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   await node.call('listDefinitions');
   // Added in 0.5.0.
   if (node.service.definitions.sampleTags !== undefined)
-    await node.call('sampleTags', { queries: [{ glob: '/a/*', tagName: 'order', after: '' }] });
+    await node.call('sampleTags', {
+      queries: [{ glob: '/a/*', tagName: 'order', start: { $case: 'after', value: '' } }],
+    });
   await node.call('appendToImport', { name: 'old', revision: 'first', cursor: '1', events: [newEvent(node)] });
   for (const method of ['listImports', 'listImportRanges', 'deleteImport']) await node.call(method, { name: 'old' });
   const name = 'nightly';

@@ -107,7 +107,9 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
     'rare kind': call({ queries: [{ glob: RARE, tagName: 'customer' }] }),
     'absent kind': call({ queries: [{ glob: '/orders/*/disputed', tagName: 'customer' }] }),
     'absent tag': call({ queries: [{ glob: COMMON, tagName: 'coupon' }] }),
-    'after an id': call(({ middle }) => ({ queries: [{ glob: COMMON, tagName: 'coupon', after: middle.id }] })),
+    'after an id': call(({ middle }) => ({
+      queries: [{ glob: COMMON, tagName: 'coupon', start: { $case: 'after', value: middle.id } }],
+    })),
   },
   getChannel: NAMED,
   listChannels: PLAIN,

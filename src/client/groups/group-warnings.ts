@@ -13,7 +13,7 @@ export function emitGroupWarnings(
       `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
         'jobs; nothing is lost: retry or park those jobs',
     );
-  if (skipped !== undefined)
+  if (skipped > 0)
     warnOnce(
       'FLOTILLA_SKIPPED_EVENTS',
       `retention has deleted events that ${describe(stream, group)} had not handled, ${skipped} in total; ` +

@@ -130,7 +130,8 @@ export class TagWatch {
   }
 
   private queryAfter(after: string | undefined): proto.TagQuery {
-    return { glob: this.kind.template.glob, tagName: this.name, after };
+    const start: proto.TagQuery['start'] = after === undefined ? undefined : { $case: 'after', value: after };
+    return { glob: this.kind.template.glob, tagName: this.name, start };
   }
 
   private async checkSample(first: TagSample): Promise<Finding> {

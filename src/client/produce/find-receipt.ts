@@ -20,7 +20,8 @@ export async function findReceipt(
 ): Promise<Receipt | undefined> {
   checkIdempotencyKey(idempotencyKey, 'idempotencyKey');
   const activation = whenActive(context, FEATURES.idempotencyKeys);
-  const request = { stream: context.stream, idempotencyKey, minCounter };
+  const unconfirmed = minCounter === undefined ? undefined : ({ $case: 'minCounter', value: minCounter } as const);
+  const request = { stream: context.stream, idempotencyKey, unconfirmed };
   const options = { signal, skipsVersionCheck: true };
   const lookUp = () => callWithRetry(context, proto.EventServiceDefinition, 'findReceipt', request, options);
   let finding = lookUp();

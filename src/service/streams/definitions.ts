@@ -63,8 +63,8 @@ function mayRefuseCommand({ state }: Stream, queries: readonly proto.TagQuery[])
   return queries
     .slice(0, LIMITS.tagQueries)
     .some(
-      ({ glob, tagName, after }) =>
-        after === undefined || recorded.get(glob)?.every(({ name, pending }) => name !== tagName || pending),
+      ({ glob, tagName, start }) =>
+        start === undefined || recorded.get(glob)?.every(({ name, pending }) => name !== tagName || pending),
     );
 }
 

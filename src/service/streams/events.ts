@@ -74,7 +74,7 @@ interface FindReceiptRequest {
   stream: string;
   idempotencyKey: string;
   /** @internal Lets a leader that has this event counter answer without a majority. */
-  minCounter?: number | undefined;
+  unconfirmed?: proto.FindReceiptRequest['unconfirmed'];
 }
 
 /** Appends and reads events. */
@@ -183,8 +183,8 @@ export class EventUseCases {
     const { hash, aliases } = hashesOfKey(caller, request.idempotencyKey);
     const stream = await findStream(streams, request.stream);
     const use = await withLeaderHint(streams, stream, async () => {
-      if (request.minCounter === undefined) return await stream.keys.find(hash, aliases);
-      await catchUpWithLeader(stream, request.minCounter);
+      if (request.unconfirmed === undefined) return await stream.keys.find(hash, aliases);
+      await catchUpWithLeader(stream, request.unconfirmed.value);
       return await stream.keys.findApplied(hash, aliases);
     });
     if (use !== undefined && scope !== undefined) {

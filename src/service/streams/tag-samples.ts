@@ -34,16 +34,16 @@ export async function tagSamples(source: Source, queries: readonly proto.TagQuer
   const samples: TagSample[] = [];
   const endMs = performance.now() + LIMITS.tagQueriesMs;
   let bytes = 0;
-  for (const [at, { glob, tagName, after }] of queries.slice(0, LIMITS.tagQueries).entries()) {
+  for (const [at, { glob, tagName, start }] of queries.slice(0, LIMITS.tagQueries).entries()) {
     if (glob === '') throw invalidArgument(`queries[${at}].glob: must not be empty`);
     if (!/^[^:]+$/.test(tagName)) throw invalidArgument(`queries[${at}].tag_name: is empty or has a colon`);
     const definition = definitions.get(glob);
-    const start = after ?? definition?.tags.find(({ name }) => name === tagName)?.completeThrough;
+    const after = start?.value ?? definition?.tags.find(({ name }) => name === tagName)?.completeThrough;
     const request = {
       query: filterFor({ globs: [glob] }, scope, undefined).filter,
       tagName,
-      afterCounter: start ? parseEventId(start, `queries[${at}].after`).counter : 0,
-      withEnds: after === undefined,
+      afterCounter: after ? parseEventId(after, `queries[${at}].after`).counter : 0,
+      withEnds: start === undefined,
       slices: reader,
     };
     if (reader.isDue) await reader.next();

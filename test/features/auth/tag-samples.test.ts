@@ -23,7 +23,7 @@ test(
     assert.deepEqual(await sample(await reader('/users/1/**')), [['/users/1/registered'], 0]);
     assert.deepEqual(await sample(await reader('/orders/**')), [[], undefined]);
     await assert.rejects(sample(await connectWith({ actions: ['append', 'consume'] })), { code: 'PERMISSION_DENIED' });
-    for (const fields of [{ glob: '' }, { tagName: '' }, { tagName: 'a:b' }, { after: 'x' }])
+    for (const fields of [{ glob: '' }, { tagName: '' }, { tagName: 'a:b' }, { start: { $case: 'after', value: 'x' } }])
       await assert.rejects(sample(client, fields), { code: 'INVALID_ARGUMENT' });
   }),
 );

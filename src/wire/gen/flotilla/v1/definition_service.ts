@@ -34,7 +34,7 @@ export interface SampleTagsRequest {
 export interface TagQuery {
   glob: string;
   tagName: string;
-  after?: string | undefined;
+  start: { $case: "after"; value: string } | undefined;
 }
 
 export interface SampleTagsResponse {
@@ -338,7 +338,7 @@ export const SampleTagsRequest: MessageFns<SampleTagsRequest> = {
 };
 
 function createBaseTagQuery(): TagQuery {
-  return { glob: "", tagName: "", after: undefined };
+  return { glob: "", tagName: "", start: undefined };
 }
 
 export const TagQuery: MessageFns<TagQuery> = {
@@ -349,8 +349,10 @@ export const TagQuery: MessageFns<TagQuery> = {
     if (message.tagName !== "") {
       writer.uint32(18).string(message.tagName);
     }
-    if (message.after !== undefined) {
-      writer.uint32(26).string(message.after);
+    switch (message.start?.$case) {
+      case "after":
+        writer.uint32(26).string(message.start.value);
+        break;
     }
     return writer;
   },
@@ -389,7 +391,7 @@ export const TagQuery: MessageFns<TagQuery> = {
               break;
             }
 
-            message.after = reader.string();
+            message.start = { $case: "after", value: reader.string() };
             continue;
           }
         }

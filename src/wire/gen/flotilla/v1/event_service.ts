@@ -62,7 +62,7 @@ export interface AppendResponse {
 export interface FindReceiptRequest {
   stream: string;
   idempotencyKey: string;
-  minCounter?: number | undefined;
+  unconfirmed: { $case: "minCounter"; value: number } | undefined;
 }
 
 export interface FindReceiptResponse {
@@ -644,7 +644,7 @@ export const AppendResponse: MessageFns<AppendResponse> = {
 };
 
 function createBaseFindReceiptRequest(): FindReceiptRequest {
-  return { stream: "", idempotencyKey: "", minCounter: undefined };
+  return { stream: "", idempotencyKey: "", unconfirmed: undefined };
 }
 
 export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
@@ -655,8 +655,10 @@ export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
     if (message.idempotencyKey !== "") {
       writer.uint32(18).string(message.idempotencyKey);
     }
-    if (message.minCounter !== undefined) {
-      writer.uint32(24).int64(message.minCounter);
+    switch (message.unconfirmed?.$case) {
+      case "minCounter":
+        writer.uint32(24).int64(message.unconfirmed.value);
+        break;
     }
     return writer;
   },
@@ -695,7 +697,7 @@ export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
               break;
             }
 
-            message.minCounter = longToNumber(reader.int64());
+            message.unconfirmed = { $case: "minCounter", value: longToNumber(reader.int64()) };
             continue;
           }
         }

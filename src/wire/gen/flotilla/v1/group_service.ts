@@ -358,7 +358,7 @@ export interface ConsumeResponse {
   followsChanges: boolean;
   defersCommits: boolean;
   full: boolean;
-  skipped?: number | undefined;
+  skipped: number;
 }
 
 export interface ExpiredDeliveries {
@@ -3860,7 +3860,7 @@ function createBaseConsumeResponse(): ConsumeResponse {
     followsChanges: false,
     defersCommits: false,
     full: false,
-    skipped: undefined,
+    skipped: 0,
   };
 }
 
@@ -3904,7 +3904,7 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     if (message.full !== false) {
       writer.uint32(96).bool(message.full);
     }
-    if (message.skipped !== undefined) {
+    if (message.skipped !== 0) {
       writer.uint32(104).uint64(message.skipped);
     }
     return writer;
