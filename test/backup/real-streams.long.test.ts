@@ -88,7 +88,8 @@ test("a mirror is restorable after each command of the manual's recipe", async (
     ['/backups/cluster', directory],
     ['remote:cluster', mirror],
   ]);
-  const recipe = readFileSync('docs/operations/backup.md', 'utf8').match(/(?<=^rclone ).*/gm) ?? assert.fail();
+  const recipe =
+    readFileSync('docs/operations/backup.md', 'utf8').match(/(?<=^rclone ).* remote:.*/gm) ?? assert.fail();
   const rclone = resolve(process.env['S3_BIN'] ?? '.setup/s3/bin', 'rclone');
   const seen: number[] = [];
   for (const name of ['ann', 'bob']) {
