@@ -70,6 +70,11 @@ const EVENT: proto.Event = {
   metadata: new Map(),
 };
 
+/** Decoding an empty message gives every field its default, which the encoder requires. */
+function response($case, value, fields = {}) {
+  return { ...proto.ConsumeResponse.decode(Buffer.alloc(0)), ...fields, response: { $case, value } };
+}
+
 type Consume = Handlers<typeof proto.GroupServiceDefinition>['consume'];
 
 /** Starts a node that hosts the consumer group and reports `members` as the cluster members. Returns its address. */
@@ -129,29 +134,14 @@ test('a consumer uses a third node when the leader and another node are unreacha
         const { leaderOnly } = request.value;
         joins.push(leaderOnly);
         if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
-        void stream.send({
-          response: { $case: 'joined', value: GROUP },
-          incarnation: '',
-          tracksLeases: false,
-          followsChanges: false,
-        });
+        void stream.send(response('joined', GROUP));
         const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
-        return stream.send({
-          response: { $case: 'deliveries', value: { deliveries } },
-          incarnation: '',
-          tracksLeases: false,
-          followsChanges: false,
-        });
+        return stream.send(response('deliveries', { deliveries }));
       }
       if (request?.$case !== 'settlement') return undefined;
       const { requestId, answers } = request.value;
       done.push(...answers.map(({ deliveryId }) => deliveryId));
-      return stream.send({
-        response: { $case: 'settled', value: { requestId, outcome: undefined, expiredIds: [] } },
-        incarnation: '',
-        tracksLeases: false,
-        followsChanges: false,
-      });
+      return stream.send(response('settled', { requestId, outcome: undefined, expiredIds: [] }));
     });
   });
   const client = clientOf(context, address, `127.0.0.1:${leaderPort}`, `127.0.0.1:${deadPort}`);
@@ -174,12 +164,7 @@ test('a rejoining consumer fails if its previous stream incarnation no longer ex
     await stream.receive(async ({ request }) => {
       if (request?.$case !== 'join') return;
       if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'recreated');
-      await stream.send({
-        response: { $case: 'joined', value: GROUP },
-        incarnation: 'first',
-        tracksLeases: false,
-        followsChanges: false,
-      });
+      await stream.send(response('joined', GROUP, { incarnation: 'first' }));
       throw new FlotillaError('SHUTTING_DOWN', 'the stream is deleted');
     });
   });
@@ -206,12 +191,7 @@ test('a consumer that stays connected to one node discovers nodes that join late
     async (stream, call) => {
       call.sendHeaders();
       if (members.length === 0) {
-        await stream.send({
-          response: { $case: 'joined', value: GROUP },
-          incarnation: '',
-          tracksLeases: false,
-          followsChanges: false,
-        });
+        await stream.send(response('joined', GROUP));
         await until('the new connection has requested the member list', () => questions > 0);
         members = [later];
         context.mock.timers.tick(10_000);
@@ -246,8 +226,7 @@ test('a consumer rejoins if its node responds to probes but never confirms the j
 
 test('an acknowledgement that a responsive node never confirms has an unknown outcome', async (context) => {
   const address = await serve(context, async (stream) => {
-    const send = ($case, value) =>
-      stream.send({ response: { $case, value }, incarnation: '', tracksLeases: true, followsChanges: true });
+    const send = ($case, value) => stream.send(response($case, value, { tracksLeases: true, followsChanges: true }));
     await send('joined', GROUP);
     await send('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT }] });
     await stream.receive(({ request }) =>
