@@ -202,7 +202,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     const rows = await rowsOf(`aged --commands 300 ${options}`, { POSTGRES_BIN: programFolder() });
     assert.deepEqual(column(rows, 'events'), [6, 5, 10, 50, 10, 294, 6, 6]);
     assert.deepEqual(column(rows, 'failed'), [0, 0]);
-    assertFigures(rows, { wallMs: 23, peakMiB: 23, bytesPerCommand: 1, scrubbedMiB: 1, firstSuccessMs: 2 });
+    assertFigures(rows, { wallMs: 24, peakMiB: 24, bytesPerCommand: 1, scrubbedMiB: 1, firstSuccessMs: 2 });
     assertFigures(rows, { timesPostgres: 1, records: 1, levelUsPerRecord: 1 });
     const compared = await rowsOf(`aged --commands 300,600 --steps restart ${options}`);
     const [small, large] = column(compared, 'cpuMs');
