@@ -5,7 +5,7 @@ import type { Proposed } from '../machine/index.js';
 import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
 import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../raft-group/index.js';
 import type { EventJson, LogRecord, PackedBody } from '../wire/index.js';
-import type { IndexFolder } from './event-index/folder.js';
+import type { IndexFolder } from './event-index/tree/folder.js';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {

@@ -7,7 +7,7 @@ import { fetchTagSamples } from '../../src/client/migration/tag-samples.js';
 import { CONDITION_TERMS } from '../../src/client/produce/append-options.js';
 import { Purger } from '../../src/stream/erasure/purger.js';
 import { EventIndex } from '../../src/stream/event-index/index.js';
-import { IndexView } from '../../src/stream/event-index/index-view.js';
+import { IndexView } from '../../src/stream/event-index/query/index-view.js';
 import { toArray } from '../cluster/compat/to-array.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
 import { firstBatchId } from '../support/ids.js';

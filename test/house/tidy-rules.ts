@@ -81,7 +81,7 @@ const REPORTED_ELSEWHERE = new Set([
   'src/sim/simulation.ts',
   'src/storage/log/segmented-log.ts',
   'src/storage/storage.ts',
-  'src/stream/event-index/index-tree.ts',
+  'src/stream/event-index/tree/index-tree.ts',
 ]);
 
 export function hiddenAssertions(root: string): Finding[] {

@@ -90,7 +90,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
 };
 test('the import rules detect each deliberately added violation', async () => {
   const companions = {
-    'src/stream/event-index/index-tree.ts': 'export const parts = [];\n',
+    'src/stream/event-index/tree/index-tree.ts': 'export const parts = [];\n',
     'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
     'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",

@@ -7,8 +7,8 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.js';
 import { LogPurge } from '../../src/storage/log/log-purge.js';
 import { IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
-import { IndexTree } from '../../src/stream/event-index/index-tree.js';
-import { Indexer } from '../../src/stream/event-index/indexer.js';
+import { IndexTree } from '../../src/stream/event-index/tree/index-tree.js';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { until } from '../support/until.js';
 

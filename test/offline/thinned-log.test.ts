@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { backUp, repairNode, restoreFrom, verifyNode } from '../../src/offline/index.js';
-import { Indexer } from '../../src/stream/event-index/indexer.js';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
 import { backupFixture, untilBackedUp } from '../features/backup/fixture.js';
 import { FIRST_ACTOR as actor } from '../support/ids.js';
 import { until } from '../support/until.js';

@@ -11,7 +11,7 @@ import { RpcClient } from '../../src/rpc/index.js';
 import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
 import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js';
 import { Segment } from '../../src/storage/segment/segment.js';
-import { Indexer } from '../../src/stream/event-index/indexer.js';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
 import { proto } from '../../src/wire/index.js';
 import { toArray } from '../cluster/compat/to-array.js';
 import { freePort } from '../support/processes/free-ports.js';

@@ -1,12 +1,12 @@
 import type { Waiter } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { LinkReader } from '../added-tags/link-reader.js';
-import { IndexFault, type Purge } from './folder.js';
-import type { EventIndexOptions, IndexedLog } from './index-options.js';
-import { IndexView } from './index-view.js';
-import { forwardTargetOf, IndexNotReady } from './index-waits.js';
-import { Indexer } from './indexer.js';
-import type { Span } from './posting.js';
+import type { Span } from './keys/posting.js';
+import { IndexView } from './query/index-view.js';
+import { IndexFault, type Purge } from './tree/folder.js';
+import type { EventIndexOptions, IndexedLog } from './upkeep/index-options.js';
+import { forwardTargetOf, IndexNotReady } from './upkeep/index-waits.js';
+import { Indexer } from './upkeep/indexer.js';
 
 const BACKGROUND: Waiter = {};
 const NO_WAIT: Waiter = {};

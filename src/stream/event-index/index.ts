@@ -1,7 +1,14 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
-export { IndexBudget } from './budget.js';
 export { EventIndex } from './event-index.js';
+export { FORMS, type IndexFormat, type Span } from './keys/posting.js';
+export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';
+export { hasTagNamed } from './keys/tag-names.js';
+export type { IndexView } from './query/index-view.js';
+export { loadRows } from './query/load.js';
+export { needsIndex, Search, type SearchOptions } from './query/search.js';
+export type { UntaggedTerms } from './query/untagged-records.js';
+export { IndexBudget } from './tree/budget.js';
 export {
   type FileEntry,
   IndexFault,
@@ -10,16 +17,9 @@ export {
   type IndexReader,
   type MergeJob,
   type Purge,
-} from './folder.js';
-export { findIndexFault } from './index-check.js';
-export type { IndexObserver } from './index-options.js';
-export type { IndexView } from './index-view.js';
-export { FORWARDABLE, IndexNotReady, RETRIED } from './index-waits.js';
-export { IndexWriter, type UnservedLog } from './index-writer.js';
-export { loadRows } from './load.js';
-export { mergeRuns } from './merge.js';
-export { FORMS, type IndexFormat, type Span } from './posting.js';
-export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
-export { needsIndex, Search, type SearchOptions } from './search.js';
-export { hasTagNamed } from './tag-names.js';
-export type { UntaggedTerms } from './untagged-records.js';
+} from './tree/folder.js';
+export { findIndexFault } from './tree/index-check.js';
+export { mergeRuns } from './tree/merge.js';
+export type { IndexObserver } from './upkeep/index-options.js';
+export { FORWARDABLE, IndexNotReady, RETRIED } from './upkeep/index-waits.js';
+export { IndexWriter, type UnservedLog } from './upkeep/index-writer.js';

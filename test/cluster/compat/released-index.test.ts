@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { compileGlob } from '../../../src/event/index.js';
 import { open } from '../../../src/node/index.js';
-import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
+import { RebuildStatus } from '../../../src/stream/event-index/upkeep/rebuild-status.js';
 import { scratchDirectory } from '../../storage/fixture.js';
 import { GlobInputs } from '../../stream/event-index/glob-inputs.js';
 import { scaled } from '../../support/scale.js';

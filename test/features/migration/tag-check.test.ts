@@ -5,7 +5,7 @@ import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { AggregateLoad } from '../../../src/client/aggregates/load.js';
 import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.js';
 import { EventIndex } from '../../../src/stream/event-index/index.js';
-import { IndexView } from '../../../src/stream/event-index/index-view.js';
+import { IndexView } from '../../../src/stream/event-index/query/index-view.js';
 import { Stream } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IndexLag } from '../../../src/stream/event-index/index-lag.js';
+import { IndexLag } from '../../../src/stream/event-index/upkeep/index-lag.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';

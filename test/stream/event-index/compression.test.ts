@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { runsToMerge } from '../../../src/stream/event-index/merge-policy.js';
+import { runsToMerge } from '../../../src/stream/event-index/tree/merge-policy.js';
 import { readWith } from '../../service/read-fixture.js';
 import { aggregate, deposit, filled, sizeOf } from './filled-stream.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteSink } from '../../../src/base/index.js';
-import { lowerBound, mergeEntries, sortEntries } from '../../../src/stream/event-index/entries.js';
-import { compareKeys } from '../../../src/stream/event-index/keys.js';
+import { compareKeys } from '../../../src/stream/event-index/keys/keys.js';
+import { lowerBound, mergeEntries, sortEntries } from '../../../src/stream/event-index/tree/entries.js';
 import { fc } from '../../support/fast-check.js';
 
 const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff'), maxLength: 6 });

@@ -13,7 +13,7 @@ import {
   type Query,
 } from '../../../src/event/index.js';
 import { selected } from '../../../src/stream/consumers/selected.js';
-import { ComponentPattern, componentKeysOf } from '../../../src/stream/event-index/component-keys.js';
+import { ComponentPattern, componentKeysOf } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { withDueCopies } from '../../../src/stream/schedule/due-copies.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RebuildStatus } from '../../../src/stream/event-index/rebuild-status.js';
+import { RebuildStatus } from '../../../src/stream/event-index/upkeep/rebuild-status.js';
 
 test('a conversion estimates the time of indexing, but not of its last merge', () => {
   let nowMs = 0;

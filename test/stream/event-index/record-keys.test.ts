@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { actorId, finish, seededRandom, term } from '../../../src/base/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
 import { appendCommand, STREAM_KIND } from '../../../src/machine/stream/index.js';
-import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/component-keys.js';
-import { MemoryTable } from '../../../src/stream/event-index/memory-table.js';
-import { type IndexFormat, postingExtent } from '../../../src/stream/event-index/posting.js';
-import { RecordKeys } from '../../../src/stream/event-index/record-keys.js';
-import { addSingleEvent } from '../../../src/stream/event-index/single-event-keys.js';
+import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
+import { type IndexFormat, postingExtent } from '../../../src/stream/event-index/keys/posting.js';
+import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
+import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
+import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
 import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord } from '../../../src/wire/index.js';
 import { RandomInputs } from './scan-model.js';
 

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileGlob } from '../../../src/event/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
-import { RunFile } from '../../../src/stream/event-index/run-file.js';
+import { RunFile } from '../../../src/stream/event-index/tree/run-file.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
 import { compileGlob, compileQuery, type NewEvent } from '../../../src/event/index.js';
-import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/shapes.js';
+import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.js';
 import { eventsInRows } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { append, filled } from './filled-stream.js';

@@ -1,0 +1,399 @@
+import { ByteSink, consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.js';
+import type { StoredBatch } from '../../../event/index.js';
+import {
+  type BodyReader,
+  batchesOf,
+  eventIn,
+  type LogRecord,
+  openingStoredBatch,
+  plainSizeOf,
+  writeRow,
+  writeRowNamespace,
+} from '../../../wire/index.js';
+import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
+import { PAGE_EVENTS, writePage } from './id-pages.js';
+import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
+import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
+import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.js';
+
+/**
+ * The events of a key are copied into the index, unless they make up at least this fraction of their record and at
+ * least `LOG_BYTES`.
+ */
+export const LOG_SHARE = 1 / 16;
+export const LOG_BYTES = 2048;
+/**
+ * A batch stores a repeated string once, whereas copies store it once per event. This limits how many bytes that may
+ * add per event.
+ */
+const GROWTH_BYTES = 256;
+/** The approximate size of a copy's fixed fields. */
+const ROW_OVERHEAD_BYTES = 12;
+/**
+ * The index stores a copy of an event under each of its tags, unless the event has more tags than this or its record's
+ * copies would exceed `TAG_COPY_BYTES`.
+ */
+export const COPIED_TAGS = 4;
+const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
+/** The maximum number of tag keys for one record, which limits memory use. See {@link UNLISTED_TAGS}. */
+const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
+/** The same for component keys. See {@link UNLISTED_COMPONENTS}. */
+const COMPONENT_KEYS_MAX = 2 * LIMITS.eventsPerBatch;
+/** This many names of a record keep the keys of their ids before they share a template, so that few templates exist. */
+const UNSHARED_NAMES = 8;
+const BULK_EVENTS_PER_NAME = 32;
+const TESTED_TEMPLATES = 8;
+/** The kinds that are rare in a record are copied under their last word too, up to this fraction of its bytes. */
+const RARE_SHARE = 1 / 8;
+/** Reading this many events by their ids costs less than reading even a small record. */
+export const FEW_IDS = 4;
+/** Reading an event by its id costs about as much as reading this much of a record. */
+export const BYTES_PER_ID = 4096;
+const EVENTS_AT_ONCE = 512;
+
+const rows = new ByteSink();
+
+/** The events of one key in the record. */
+class KeyEvents {
+  readonly key: string;
+  readonly counters: number[] = [];
+  /** The approximate size of the copies of these events. */
+  bytes = 0;
+  isCopied = false;
+  /** Of a namespace: the component keys of its previous event. */
+  components: readonly KeyEvents[] | undefined = undefined;
+  /** The tag names in those keys, or in the key of a type. */
+  suffix = '';
+
+  constructor(key: string) {
+    this.key = key;
+  }
+}
+
+/** The names of a record that differ only in one id, and the keys that they share if they have the same tag names. */
+interface Template {
+  readonly key: string;
+  names: number;
+  suffix: string | undefined;
+  components: readonly KeyEvents[];
+}
+
+interface OpenBatch {
+  readonly stored: StoredBatch;
+  readonly body: BodyReader;
+  /** `namespaces` and `typeHashes` are indexed by position in the batch's lists of distinct namespaces and types. */
+  readonly namespaces: KeyEvents[];
+  readonly typeHashes: string[];
+  readonly types: KeyEvents[];
+}
+
+/** Derives the keys of one record with events, and copies the events that would be expensive to read from the log. */
+export class RecordKeys {
+  private readonly record: LogRecord;
+  private readonly sink: EventSink;
+  private readonly batches: OpenBatch[] = [];
+  private lastBatch: OpenBatch | undefined;
+  private readonly namespaces: KeyEvents[] = [];
+  /** Only needed if the record has several batches, because a batch lists each namespace once. */
+  private namespacesByKey: Map<string, KeyEvents> | undefined;
+  private readonly types = new Map<string, KeyEvents>();
+  private readonly components = new Map<string, KeyEvents>();
+  private readonly templates = new Map<string, Template>();
+  /** The first templates that are shared. Testing them costs less than deriving the template of a name. */
+  private readonly tested: { readonly template: Template; readonly has: (namespace: string) => boolean }[] = [];
+  /** Whether the current batch has so many events per name that each name may have a template. */
+  private isBulk = false;
+  /** Set if all batches have the same actor. */
+  private actor: number | undefined;
+  private readonly tags = new Map<string, KeyEvents>();
+  private readonly parents = new Map<string, KeyEvents>();
+  private readonly tagged = new KeyEvents(UNLISTED_TAGS);
+  private eventBytes = 0;
+  private work = 0;
+  /** Set while `rows` holds only this event, with its namespace. */
+  private encodedCounter: number | undefined;
+
+  constructor(record: LogRecord, sink: EventSink) {
+    this.record = record;
+    this.sink = sink;
+  }
+
+  /** Whether {@link adding} has copied every event under its namespace. */
+  get hasCopiedAll(): boolean {
+    return this.namespaces.every(({ isCopied }) => isCopied);
+  }
+
+  *adding(): Work<void> {
+    const { record } = this;
+    yield* this.grouping();
+    const plainBytes = plainSizeOf(record);
+    const mayCopy = this.eventBytes <= plainBytes + GROWTH_BYTES * record.eventCount;
+    const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
+    for (const events of this.namespaces) {
+      if (events.bytes < copiedBelow) this.copy(events, false);
+      else this.list(events, 0);
+      if (this.isDue(events)) yield;
+    }
+    yield* this.addingPages();
+    const idsMax = Math.floor(plainBytes / BYTES_PER_ID);
+    yield* this.addingTags(copiedBelow, Math.max(1, idsMax));
+    const fewIds = Math.max(FEW_IDS, idsMax);
+    // Earlier releases would look up the ids of a common type even if its small records are cheaper to scan.
+    const typeIds = this.sink.tagNames === undefined ? idsMax : fewIds;
+    for (const events of this.types.values()) if (this.isDue(this.list(events, typeIds))) yield;
+    for (const events of this.parents.values()) if (this.isDue(this.list(events, fewIds))) yield;
+    yield* this.addingComponents(fewIds);
+  }
+
+  private *addingComponents(idsMax: number): Work<void> {
+    const { record } = this;
+    if (this.components.size > COMPONENT_KEYS_MAX) {
+      const all = consecutive(record.firstCounter, record.eventCount);
+      writeIdsPosting(this.sink.open(UNLISTED_COMPONENTS), { index: record.index, form: FORMS.log }, all, this.actorOf);
+      return;
+    }
+    let freeBytes = RARE_SHARE * this.eventBytes;
+    for (const events of this.components.values()) {
+      const { key, counters } = events;
+      const isRare = counters.length <= LOG_SHARE * record.eventCount && isKindKey(key) && counters.every(this.hasCopy);
+      const bytes = isRare ? counters.reduce((sum, counter) => sum + this.namespaceOf(counter).bytes, 0) : undefined;
+      if (bytes !== undefined && bytes <= freeBytes) {
+        this.copy(events, true);
+        freeBytes -= bytes;
+      } else this.list(events, idsMax);
+      if (this.isDue(events)) yield;
+    }
+  }
+
+  private *grouping(): Work<void> {
+    const batches = batchesOf(this.record);
+    if (batches.length > 1) this.namespacesByKey = new Map();
+    if (batches.every(({ header }) => header.actor === batches[0]?.header.actor)) this.actor = batches[0]?.header.actor;
+    for (const stored of batches) {
+      const body = yield* openingStoredBatch(stored);
+      const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
+      this.batches.push(batch);
+      this.isBulk = body.count >= BULK_EVENTS_PER_NAME * body.namespaces.length;
+      const step = body.columns.tags === undefined ? EVENTS_AT_ONCE : EVENTS_AT_ONCE / COPIED_TAGS;
+      for (let from = 0; from < body.count; from += step) {
+        this.group(batch, from, Math.min(body.count, from + step));
+        yield;
+      }
+    }
+  }
+
+  private group(batch: OpenBatch, from: number, end: number): void {
+    const { stored, body, namespaces, typeHashes, types } = batch;
+    const { columns } = body;
+    const commonBytes = commonAttributeBytes(body);
+    for (let position = from; position < end; position++) {
+      const counter = stored.header.baseCounter + position;
+      const distinct = body.namespaceIndexOf(position);
+      namespaces[distinct] ??= this.namespaceEvents(keyOf(body.namespaceOf(position)));
+      const events = namespaces[distinct];
+      const bytes = events.key.length + body.dataLengthOf(position) + (commonBytes ?? attributeBytes(body, position));
+      events.counters.push(counter);
+      events.bytes += bytes;
+      this.eventBytes += bytes;
+      const parent = columns.parents && body.parentOf(position);
+      if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
+      const tags = body.tagsOf(position);
+      const suffix = this.sink.tagNames?.suffixOf(tags);
+      if (suffix !== undefined) this.groupByComponents(events, body.namespaces[distinct] ?? '', suffix, counter);
+      if (columns.types === undefined && tags === undefined) continue;
+      const type = body.typeOf(position);
+      const typeAt = columns.types?.index?.[position] ?? 0;
+      typeHashes[typeAt] ??= typeHashOf(type ?? '');
+      if (type !== undefined)
+        types[typeAt] = this.groupByType(types[typeAt], typeHashes[typeAt], suffix ?? '', counter);
+      if (tags === undefined) continue;
+      this.sink.noteTagged(typeHashes[typeAt], body.namespaceOf(position));
+      this.groupByTags(tags, typeHashes[typeAt], counter, bytes);
+    }
+  }
+
+  private groupByComponents(named: KeyEvents, namespace: string, suffix: string, counter: number): void {
+    if (named.components === undefined || named.suffix !== suffix) {
+      if (this.components.size > COMPONENT_KEYS_MAX) return;
+      named.components = this.sharedKeys(namespace, suffix) ?? this.eventsUnder(componentKeysOf(namespace, suffix));
+      named.suffix = suffix;
+    }
+    for (const { counters } of named.components) counters.push(counter);
+  }
+
+  private sharedKeys(namespace: string, suffix: string): readonly KeyEvents[] | undefined {
+    const template = this.templateOf(namespace);
+    if (template === undefined || (++template.names <= UNSHARED_NAMES && !this.isBulk)) return undefined;
+    const { key, names } = template;
+    if (names === UNSHARED_NAMES + 1 && this.tested.length < TESTED_TEMPLATES)
+      this.tested.push({ template, has: nameTestOf(key) });
+    if (template.suffix !== suffix)
+      template.components = this.eventsUnder(componentKeysOf(namespace, suffix).toSpliced(idPositionIn(key), 1, key));
+    template.suffix = suffix;
+    return template.components;
+  }
+
+  private templateOf(namespace: string): Template | undefined {
+    for (const { template, has } of this.tested) if (has(namespace)) return template;
+    const key = this.record.eventCount > UNSHARED_NAMES ? templateKeyOf(namespace) : undefined;
+    if (key === undefined) return undefined;
+    const template = this.templates.get(key) ?? { key, names: 0, suffix: undefined, components: [] };
+    if (template.names === 0) this.templates.set(key, template);
+    return template;
+  }
+
+  private eventsUnder(keys: readonly string[]): KeyEvents[] {
+    return keys.map((key) => eventsOf(this.components, key));
+  }
+
+  /** `previous` holds the type's previous event. */
+  private groupByType(previous: KeyEvents | undefined, typeHash: string, suffix: string, counter: number): KeyEvents {
+    const events = previous?.suffix === suffix ? previous : eventsOf(this.types, typeKey(typeHash) + suffix);
+    events.suffix = suffix;
+    events.counters.push(counter);
+    return events;
+  }
+
+  private groupByTags(tags: readonly string[], typeHash: string, counter: number, bytes: number): void {
+    this.tagged.counters.push(counter);
+    if (this.tags.size > TAG_KEYS_MAX) return;
+    for (const tag of tags) {
+      const events = eventsOf(this.tags, tagKey(tag, typeHash));
+      events.counters.push(counter);
+      events.bytes += tags.length > COPIED_TAGS ? Number.POSITIVE_INFINITY : bytes;
+    }
+  }
+
+  private namespaceEvents(key: string): KeyEvents {
+    const known = this.namespacesByKey?.get(key);
+    if (known !== undefined) return known;
+    const events = new KeyEvents(key);
+    this.namespacesByKey?.set(key, events);
+    this.namespaces.push(events);
+    return events;
+  }
+
+  private *addingTags(copiedBelow: number, idsMax: number): Work<void> {
+    if (this.tags.size > TAG_KEYS_MAX) {
+      this.list(this.tagged, 0);
+      return;
+    }
+    let copiedBytes = 0;
+    for (const events of this.tags.values()) {
+      if (events.bytes < copiedBelow && copiedBytes < TAG_COPY_BYTES) {
+        this.copy(events, true);
+        copiedBytes += events.bytes;
+      } else this.list(events, idsMax);
+      if (this.isDue(events)) yield;
+    }
+  }
+
+  /** Splits the record's events into pages. Without any copies, a page ends only where the actor changes. */
+  private *addingPages(): Work<void> {
+    const { index, firstCounter, eventCount } = this.record;
+    const hasCopies = this.namespaces.some(({ isCopied }) => isCopied);
+    const keys: (string | undefined)[] = [];
+    let first: number = firstCounter;
+    const endPage = (last: number, firstActor: number): void => {
+      writePage(this.sink.open(counterKey(KEY_KINDS.record, last)), { index, first, last, firstActor }, keys);
+      keys.length = 0;
+      first = last + 1;
+    };
+    for (const [at, batch] of this.batches.entries()) {
+      const { baseCounter, count, actor } = batch.stored.header;
+      for (let position = 0; hasCopies && position < count; position++) {
+        const { key, isCopied } = namespaceAt(batch, position);
+        if (keys.push(isCopied ? key : undefined) === PAGE_EVENTS) endPage(baseCounter + position, actor);
+        if (position % EVENTS_AT_ONCE === EVENTS_AT_ONCE - 1) yield;
+      }
+      const last = baseCounter + count - 1;
+      const isFinal = last === firstCounter + eventCount - 1;
+      if (first <= last && (isFinal || this.batches[at + 1]?.stored.header.actor !== actor)) endPage(last, actor);
+    }
+  }
+
+  private copy(events: KeyEvents, withNamespaces: boolean): void {
+    const { key, counters } = events;
+    const only = withNamespaces && counters.length === 1 ? counters[0] : undefined;
+    // The keys of one event's tags are consecutive, and their postings are often equal.
+    if (only === undefined || only !== this.encodedCounter) this.encode(counters, withNamespaces);
+    this.encodedCounter = only;
+    writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);
+    events.isCopied = true;
+  }
+
+  private encode(counters: readonly number[], withNamespaces: boolean): void {
+    let namespace: string | undefined;
+    rows.clear();
+    for (const counter of counters) {
+      const { stored, body } = this.batchOf(counter);
+      const event = eventIn(stored, body, counter - stored.header.baseCounter);
+      if (withNamespaces && event.namespace !== namespace) writeRowNamespace(rows, event.namespace);
+      ({ namespace } = event);
+      writeRow(rows, event);
+    }
+  }
+
+  /**
+   * Writes a posting with the ids of a key's events. If there are at most `idsMax` and all have copies, queries read
+   * the copies. Otherwise they read the log record.
+   */
+  private list(events: KeyEvents, idsMax: number): KeyEvents {
+    const { key, counters } = events;
+    const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
+    writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
+    return events;
+  }
+
+  private readonly hasCopy = (counter: number): boolean => this.namespaceOf(counter).isCopied;
+
+  private namespaceOf(counter: number): KeyEvents {
+    const batch = this.batchOf(counter);
+    return namespaceAt(batch, counter - batch.stored.header.baseCounter);
+  }
+
+  private readonly actorOf = (counter: number): number => this.batchOf(counter).stored.header.actor;
+
+  private batchOf(counter: number): OpenBatch {
+    const { lastBatch, batches } = this;
+    const position = counter - (lastBatch?.stored.header.baseCounter ?? 0);
+    if (lastBatch !== undefined && position >= 0 && position < lastBatch.body.count) return lastBatch;
+    const next = firstWhere(batches, ({ stored }) => stored.header.baseCounter > counter);
+    this.lastBatch = present(batches[next - 1], 'the event is not in this record');
+    return this.lastBatch;
+  }
+
+  /** Whether to yield after adding these events. */
+  private isDue({ counters }: KeyEvents): boolean {
+    this.work += counters.length;
+    if (this.work < EVENTS_AT_ONCE) return false;
+    this.work = 0;
+    // Another stream may use `rows` in the meantime.
+    this.encodedCounter = undefined;
+    return true;
+  }
+}
+
+function eventsOf(known: Map<string, KeyEvents>, key: string): KeyEvents {
+  const events = known.get(key) ?? new KeyEvents(key);
+  if (events.counters.length === 0) known.set(key, events);
+  return events;
+}
+
+function namespaceAt({ body, namespaces }: OpenBatch, position: number): KeyEvents {
+  return present(namespaces[body.namespaceIndexOf(position)], 'the batch was not grouped');
+}
+
+/** The approximate size of a copy without its namespace and data. */
+function attributeBytes(body: BodyReader, position: number): number {
+  let bytes = ROW_OVERHEAD_BYTES + (body.typeOf(position)?.length ?? 0) + (body.contentTypeOf(position)?.length ?? 0);
+  for (const text of body.columns.metadata?.[position] ?? []) bytes += text.length;
+  for (const tag of body.tagsOf(position) ?? []) bytes += tag.length;
+  return bytes;
+}
+
+/** {@link attributeBytes}, if that is the same for all events of the batch. */
+function commonAttributeBytes(body: BodyReader): number | undefined {
+  const { types, contentTypes, metadata, tags } = body.columns;
+  return (types?.index ?? contentTypes?.index ?? metadata ?? tags) === undefined ? attributeBytes(body, 0) : undefined;
+}

@@ -1,0 +1,46 @@
+import { ByteSink } from '../../../base/index.js';
+import { NO_TAGS } from '../../../event/index.js';
+import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../../../wire/index.js';
+import { componentKeysOf } from './component-keys.js';
+import { writePage } from './id-pages.js';
+import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey } from './keys.js';
+import { type EventSink, FORMS, writePosting, writeRowsPosting } from './posting.js';
+import { COPIED_TAGS, LOG_BYTES } from './record-keys.js';
+
+const [row, name] = [new ByteSink(), new ByteSink()];
+
+/**
+ * Writes the same postings as `RecordKeys` for a record with one small event, which most commands produce and which
+ * needs no grouping. Returns false, and writes nothing, for any other record.
+ */
+export function addSingleEvent(record: LogRecord, sink: EventSink): boolean {
+  const batch = record.eventCount === 1 && record.bytes.length < LOG_BYTES ? batchesOf(record)[0] : undefined;
+  row.clear();
+  const event = batch && transcodeRow(row, batch);
+  if (batch === undefined || event === undefined) return false;
+  const { namespace, type, tags = NO_TAGS, parentId } = event;
+  if (tags.length > COPIED_TAGS) return false;
+  const { baseCounter: counter, actor } = batch.header;
+  const bounds = { index: record.index, count: 1, first: counter, last: counter, firstActor: actor, lastActor: actor };
+  const key = keyOf(namespace);
+  const typeHash = typeHashOf(type ?? '');
+  writeRowsPosting(sink.open(key), bounds, row);
+  writePage(sink.open(counterKey(KEY_KINDS.record, counter)), bounds, [key]);
+  if (tags.length > 0) {
+    sink.noteTagged(typeHash, namespace);
+    name.clear();
+    writeRowNamespace(name, namespace);
+    for (const tag of tags)
+      if (tag === tags[0]) writeRowsPosting(sink.open(tagKey(tag, typeHash)), bounds, row, name);
+      else sink.repeat(tagKey(tag, typeHash));
+  }
+  const suffix = sink.tagNames?.suffixOf(event.tags);
+  const listing = suffix === undefined ? [] : componentKeysOf(namespace, suffix);
+  if (parentId) listing.push(counterKey(KEY_KINDS.parent, parentId.counter));
+  if (type !== undefined && suffix !== undefined) listing.push(typeKey(typeHash) + suffix);
+  else if (type !== undefined) writePosting(sink.open(typeKey(typeHash)), bounds, FORMS.log);
+  const last = listing.pop();
+  if (last !== undefined) writePosting(sink.open(last), bounds, FORMS.ids);
+  for (const each of listing) sink.repeat(each);
+  return true;
+}

@@ -1,0 +1,167 @@
+import { andThen } from '../../../async/index.js';
+import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.js';
+import { ANY_NAMESPACE, ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
+import type { AggregateSnapshot } from '../../../machine/stream/index.js';
+import type { Redaction } from '../../../raft-group/index.js';
+import type { EventRow, LogTail } from '../../../wire/index.js';
+import { recordWithKey } from '../keys/idempotency-keys.js';
+import type { Posting, Span } from '../keys/posting.js';
+import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from '../keys/schedule-keys.js';
+import { newestSnapshot } from '../keys/snapshot-keys.js';
+import { IndexFault } from '../tree/folder.js';
+import type { IndexTree } from '../tree/index-tree.js';
+import { copyOf, type Found, pageOf } from '../tree/point-lookup.js';
+import { isAbsent } from './absence.js';
+import { childPostings, type Parents } from './children.js';
+import { CopyReader } from './copy-reader.js';
+import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
+import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
+import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
+
+/** An event's record, and its copy unless only the log has the event. */
+export interface IndexedEvent {
+  readonly index: number;
+  readonly copy: EventRow | 'erased' | undefined;
+}
+
+/**
+ * The index as one query sees it. The tree holds erased events until they are purged, and their blanks if it indexed
+ * them later. This class hides both, so no method may return the tree, its parts or their cursors.
+ */
+export class IndexView {
+  private readonly tree: IndexTree;
+  private readonly version: number;
+  private readonly begin: LogTail;
+  private readonly hidden: CounterSet | undefined;
+  private readonly erasedThrough: number;
+
+  constructor(tree: IndexTree, begin: LogTail, redaction: Redaction | undefined) {
+    this.tree = tree;
+    this.version = tree.version;
+    this.begin = begin;
+    this.hidden = redaction?.counters;
+    this.erasedThrough = redaction?.through ?? 0;
+  }
+
+  /** The last record that the index covers. */
+  get tail(): LogTail {
+    return this.tree.tail;
+  }
+
+  /** The last record whose keys list no tag names, or 0. */
+  get unconvertedThrough(): number {
+    return this.tree.parts.findLast(({ format }) => format === 2)?.tail.index ?? 0;
+  }
+
+  /** Whether a record is indexed, and was still in the log when the query started. */
+  covers(index: number): boolean {
+    return index > this.begin.index && index <= this.tail.index;
+  }
+
+  /** Whether postings from an earlier view are still valid. A merge or a purge invalidates them. */
+  hasPostingsOf(earlier: IndexView): boolean {
+    return this.tree === earlier.tree && this.version === earlier.version;
+  }
+
+  /** Finds candidates for a query, which may be erased. Read their events with {@link copyReader} or from the log. */
+  postings(query: WindowQuery, span: Span, limits: WindowLimits): Promise<PostingWindow | undefined> {
+    return PostingWindow.collect(this.tree.parts, query, span, limits);
+  }
+
+  /** Like {@link postings}, for the children of some events. The result covers the span only up to `through`. */
+  childPostings(
+    parents: Parents,
+    { from, to }: Span,
+  ): { readonly through: number; readonly postings: ReturnType<typeof childPostings> } | undefined {
+    const part = this.tree.parts.find(({ tail }) => from <= tail.index);
+    if (part === undefined || !this.covers(from)) return undefined;
+    const through = Math.min(to, part.tail.index);
+    return { through, postings: childPostings(part, parents, { from, to: through }) };
+  }
+
+  /** The events of a posting whose form is `rows` or `ids`. */
+  copiesOf(posting: Posting): EventRow[] | Promise<EventRow[]> {
+    return andThen(this.copyReader(ANY_NAMESPACE)(posting), (rows) => {
+      // Retention or a purge has removed a copy since the posting was read. The caller falls back to the log.
+      if (rows === undefined) throw new IndexFault('unavailable', `the copies of record ${posting.index} are gone`);
+      return rows;
+    });
+  }
+
+  /** See {@link CopyReader.copiesOf}. */
+  copyReader(namespaces: NamespaceFilter): (posting: Posting) => Found<EventRow[]> {
+    const reader = new CopyReader(this.tree.parts, namespaces);
+    const visible = (rows: EventRow[] | undefined): EventRow[] | undefined => rows && this.withoutErased(rows);
+    return (posting) => andThen(reader.copiesOf(posting), visible);
+  }
+
+  /** Finds the first records that may hold events without a tag. Read them from the log. */
+  untaggedRecords(terms: UntaggedTerms, span: Span): Promise<UntaggedRecords> | undefined {
+    return this.covers(span.from) ? new UntaggedSearch(this.tree.parts, terms, this.hidden).first(span) : undefined;
+  }
+
+  event(counter: number): Found<IndexedEvent> {
+    return andThen(pageOf(this.tree, counter), (page): Found<IndexedEvent> => {
+      if (page === undefined) return undefined;
+      const { index } = page;
+      if (this.hidden?.has(counter) === true) return { index, copy: 'erased' };
+      return andThen(
+        copyOf(this.tree, page, counter),
+        (copy): IndexedEvent => ({ index, copy: copy && this.isErased(copy) ? 'erased' : copy }),
+      );
+    });
+  }
+
+  /** Also finds an erased event, because its id remains a valid position. */
+  locate(counter: number): Found<{ readonly index: LogIndex; readonly actor: ActorId }> {
+    return andThen(
+      pageOf(this.tree, counter),
+      (page) => page && { index: logIndex(page.index), actor: actorId(page.firstActor) },
+    );
+  }
+
+  /** Counts the events in a span that has none before `firstCounter`. Returns undefined unless the span is indexed. */
+  countNamespaces(page: NamespacePage, span: Span, firstCounter: number): Promise<CountedNamespaces> | undefined {
+    if (span.to > this.tail.index) return undefined;
+    return countNamespaces(this.tree.parts, page, span, this.hidden && { counters: this.hidden, firstCounter });
+  }
+
+  /** True proves that no indexed event matches. False proves nothing. */
+  isAbsent(namespaces: NamespaceFilter): boolean {
+    return isAbsent(this.tree, namespaces);
+  }
+
+  /** Skips the snapshots from before an erasure, because their state may include its events. */
+  async newestSnapshot(
+    key: Uint8Array,
+    span: Span,
+    firstCounter: number,
+  ): Promise<AggregateSnapshot | number | undefined> {
+    const from = Math.max(span.from, this.erasedThrough);
+    return from > span.to ? undefined : await newestSnapshot(this.tree, key, { from, to: span.to }, firstCounter);
+  }
+
+  /** An idempotency key outlives the erasure of its events, so that a retry cannot restore them. */
+  recordWithKey(hash: Uint8Array, span: Span): Promise<number | undefined> {
+    return recordWithKey(this.tree.parts, hash, span);
+  }
+
+  /** `scan` reads the keys after a record from the log. An erasure record cancels the keys of its events. */
+  async schedulePage(
+    scan: (after: number) => Promise<Seeker>,
+    query: ScheduleQuery,
+    isStored: (counter: number) => boolean,
+  ): Promise<SchedulePage> {
+    const cursors = this.tree.parts.map((part) => part.cursor());
+    return await schedulePage([...cursors, await scan(this.tail.index)], query, isStored);
+  }
+
+  /** Allocates nothing unless a row is erased, because every load calls it for each posting. */
+  private withoutErased(rows: EventRow[]): EventRow[] {
+    return rows.some(this.isErased, this) ? rows.filter((row) => !this.isErased(row)) : rows;
+  }
+
+  private isErased({ namespace, counter }: EventRow): boolean {
+    return namespace === ERASED_NAMESPACE || this.hidden?.has(counter) === true;
+  }
+}

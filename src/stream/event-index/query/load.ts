@@ -1,0 +1,86 @@
+import { ANY_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
+import { type EventRow, eventOfRow } from '../../../wire/index.js';
+import { UNSLICED } from '../../ports.js';
+import { isLinkKey, KEY_KINDS } from '../keys/keys.js';
+import { FORMS, type Posting, type Span } from '../keys/posting.js';
+import type { IndexView } from './index-view.js';
+import { planOf } from './query-plan.js';
+
+/** These limits keep a load short enough to run without time slices. */
+const POSTINGS_MAX = 1024;
+const KEYS_MAX = 64;
+const ITEMS_MAX = 16;
+const IDS_MAX = 64;
+
+export interface LoadTerms extends Span {
+  /** The first retained event. */
+  readonly firstCounter: number;
+  readonly afterCounter: number;
+  readonly maxBytes: number;
+  /** The index of the last link record, or 0. */
+  readonly linkIndex: number;
+}
+
+/**
+ * Returns the index's copies of all matching events in a span, in ascending order. Returns undefined if the copies are
+ * too many or too large, if some events are only in the log, or if finding them would take long.
+ */
+export async function loadRows(view: IndexView, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
+  const { from, to, afterCounter, maxBytes, linkIndex } = terms;
+  if (from > to) return [];
+  const plan = planOf(query);
+  if (Math.max(to, linkIndex) > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
+  const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
+  // A backward search costs more, but it can stop at `afterCounter` without knowing which record holds it.
+  const backwards = afterCounter >= terms.firstCounter;
+  const window = await view.postings(
+    { plan, backwards, afterCounter, slices: UNSLICED, withLinks: linkIndex > 0 },
+    { from, to },
+    limits,
+  );
+  if (window?.span.from !== from || window.span.to !== to) return undefined;
+  if (window.postings.reduce((ids, { form, count }) => ids + (form === FORMS.ids ? count : 0), 0) > IDS_MAX)
+    return undefined;
+  const rows: EventRow[] = [];
+  const matches = rowTestOf(query);
+  const copiesOf = view.copyReader(query.namespaces);
+  let bytes = 0;
+  for (const posting of backwards ? window.postings.reverse() : window.postings) {
+    const reading = copiesOf(posting);
+    const copies = reading instanceof Promise ? await reading : reading;
+    if (copies === undefined) return undefined;
+    for (const row of copies) {
+      if (row.counter <= afterCounter || !matches(row, posting)) continue;
+      rows.push(row);
+      bytes += row.end - row.start + row.namespace.length;
+    }
+    if (bytes > maxBytes) return undefined;
+  }
+  return inOrder(rows);
+}
+
+/** Returns a test for the rows found under a query's keys. It decodes a row only if its key does not prove a match. */
+function rowTestOf(query: Query): (row: EventRow, posting: Posting) => boolean {
+  const { items, namespaces } = query;
+  if (items === undefined) return () => true;
+  const areSingleTags = items.every(
+    (item) => item.tags.length === 1 && item.types.length === 0 && item.namespaces === ANY_NAMESPACE,
+  );
+  return (row, { key }) =>
+    areSingleTags && key.charCodeAt(isLinkKey(key) ? 1 : 0) === KEY_KINDS.tag
+      ? namespaces.matches(row.namespace)
+      : matchesQuery(query, eventOfRow(row));
+}
+
+/**
+ * Sorts rows by counter, and drops the duplicates that were found under several keys. Tags are only ever added, so the
+ * longest copy of an event is its newest.
+ */
+export function inOrder(rows: EventRow[]): EventRow[] {
+  const isNew = (row: EventRow, at: number): boolean => at === 0 || row.counter > (rows[at - 1]?.counter ?? 0);
+  return rows.every(isNew)
+    ? rows
+    : rows
+        .sort((left, right) => left.counter - right.counter || right.end - right.start - (left.end - left.start))
+        .filter(isNew);
+}

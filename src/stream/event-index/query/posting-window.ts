@@ -1,0 +1,261 @@
+import type { TimeSlices } from '../../../async/index.js';
+import { exactRange, keyAfter, LINK_PREFIX } from '../keys/keys.js';
+import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from '../keys/posting.js';
+import { type CountedKeys, KeyCounter } from './component-plan.js';
+import {
+  type Choice,
+  cheapestOf,
+  hasAtMost,
+  hasKey,
+  type KeySet,
+  linkChoicesOf,
+  type QueryPlan,
+  UNLISTED_CHOICE,
+} from './query-plan.js';
+
+export interface WindowQuery {
+  readonly plan: QueryPlan;
+  readonly backwards: boolean;
+  /** Postings whose events are all at or before this counter are skipped. */
+  readonly afterCounter: number;
+  readonly slices: TimeSlices;
+  /** Whether added tags count. The index must then cover every link record. */
+  readonly withLinks?: boolean;
+}
+
+export interface WindowLimits {
+  readonly postings: number;
+  /** The total size of the postings' payloads. The last posting may exceed this limit. */
+  readonly bytes: number;
+  /** The number of keys that may be examined for one item in one part. */
+  readonly keys: number;
+  /** The number of names that may be examined instead of using component keys. Default: `keys`. */
+  readonly names?: number;
+}
+
+const KEYS_AT_ONCE = 16;
+/** Examining this many names, or reading this many ids, costs less than counting component keys. */
+const UNCOUNTED = 24;
+/** Reading an event by its id costs about as much as reading this many copies. */
+const COPIES_PER_ID = 8;
+/** Component keys are small, so a limit on keys allows this many times as many of them, or of their events. */
+const COMPONENT_FACTOR = 4;
+/**
+ * Payloads are views of blocks. After this many postings, the payloads are copied, so that the window does not retain
+ * the blocks.
+ */
+const VIEWS_MAX = 256;
+
+/** The first postings of a search, from all matching keys, in the order of the search. */
+export class PostingWindow {
+  postings: Posting[] = [];
+  /**
+   * The window has every matching posting of these records. Only the end that is farther along in the search direction
+   * changes.
+   */
+  readonly span: { from: number; to: number };
+  /** The number of keys that were examined. */
+  keys = 0;
+  /** Whether the postings of the first record alone exceeded the limits. */
+  isCrowded = false;
+  private readonly query: WindowQuery;
+  private readonly limits: WindowLimits;
+  private bytes = 0;
+  /** The payloads of the postings from this position on may still be views of blocks instead of copies. */
+  private firstView = 0;
+
+  private constructor(query: WindowQuery, { from, to }: Span, limits: WindowLimits) {
+    this.query = query;
+    this.span = { from, to };
+    this.limits = limits;
+  }
+
+  /**
+   * Collects a window from the parts of an index. The window ends before a part with too many keys to examine. Returns
+   * undefined if that is the first part.
+   */
+  static async collect(
+    parts: readonly IndexPart[],
+    query: WindowQuery,
+    span: Span,
+    limits: WindowLimits,
+  ): Promise<PostingWindow | undefined> {
+    const window = new PostingWindow(query, span, limits);
+    for (const part of query.backwards ? parts.toReversed() : parts) {
+      if (part.after >= window.span.to || part.tail.index < window.span.from) continue;
+      if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) continue;
+      const cursor = part.cursor();
+      for (const choice of query.plan.choices) {
+        if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
+        if (await window.addCheapest(part, cursor, choice, '')) continue;
+        window.endBefore(query.backwards ? part.tail.index : part.after + 1);
+        break;
+      }
+      if (window.exceeds(1)) window.trim();
+    }
+    if (query.withLinks && !(await window.addLinks(parts))) return undefined;
+    window.trim();
+    return window.span.from <= window.span.to ? window : undefined;
+  }
+
+  covers(index: number): boolean {
+    return index >= this.span.from && index <= this.span.to;
+  }
+
+  /** Copies the payloads into one buffer, so that the window retains no blocks and no memory table. */
+  detach(from = 0): void {
+    const { postings } = this;
+    const views = postings.slice(from);
+    const bytes = Buffer.allocUnsafe(views.reduce((sum, { start, end }) => sum + end - start, 0));
+    let start = 0;
+    for (const [at, posting] of views.entries()) {
+      const end = start + posting.bytes.copy(bytes, start, posting.start, posting.end);
+      postings[from + at] = { ...posting, bytes, start, end };
+      start = end;
+    }
+    this.firstView = postings.length;
+  }
+
+  /** Returns false if there are too many keys. A link follows its event, so any later part may hold one. */
+  private async addLinks(parts: readonly IndexPart[]): Promise<boolean> {
+    const { span, query } = this;
+    const choices = linkChoicesOf(query.plan);
+    for (const part of parts) {
+      if (!part.hasLinks || span.from > Math.min(span.to, part.tail.index)) continue;
+      if (part.tail.nextCounter <= query.afterCounter + 1) continue;
+      const cursor = part.cursor();
+      for (const choice of choices) if (!(await this.addCheapest(part, cursor, choice, LINK_PREFIX))) return false;
+    }
+    return true;
+  }
+
+  /** Adds the postings of one alternative. Returns false if all have too many keys. */
+  private async addCheapest(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): Promise<boolean> {
+    const { sets, components } = choice;
+    const { keys, names = keys } = this.limits;
+    const reading = sets[0]?.patterns && part.shapes();
+    const shapes = reading instanceof Promise ? await reading : reading;
+    const [first] = sets;
+    const hasComponents = part.format > 2;
+    if (first?.namespaces !== undefined && hasComponents) {
+      if (choice.manyNamesAfter !== part.after && (await this.tryAdd(first, cursor, UNCOUNTED))) return true;
+      choice.manyNamesAfter = part.after;
+      const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
+      if (found === undefined) return await this.addSet(first, cursor, keys);
+      // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
+      const isDense = lead === '' && found.events > Math.max(keys, eventsOf(part, this.span) / 2);
+      const namesMax = isDense ? 0 : Math.min(names, found.events);
+      const isByName = namesMax > UNCOUNTED && (await hasAtMost(first, namesMax, cursor, this.query.slices));
+      return await this.addSet(isByName ? first : setOf(found), cursor, Number.POSITIVE_INFINITY);
+    }
+    const isOnly = sets.length === 1 && !(hasComponents && components.isUsable);
+    const { set, cost } = isOnly ? { set: first, cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
+    if (set === undefined) return true;
+    const ids = set.isById ? cost : cost / COPIES_PER_ID;
+    const found = hasComponents && ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;
+    return await this.addSet(found === undefined ? set : setOf(found), cursor, keys, shapes);
+  }
+
+  private rarest(
+    cursor: KeyCursor,
+    { components }: Choice,
+    lead: string,
+    limit: number,
+  ): Promise<CountedKeys | undefined> {
+    const keysMax = COMPONENT_FACTOR * this.limits.keys;
+    const counter = new KeyCounter({ cursor, span: this.span, slices: this.query.slices, lead, keysMax });
+    return components.rarest(counter, components.needsPrefix ? Math.min(limit, keysMax) : limit);
+  }
+
+  /** Like {@link addSet}, but adds nothing if the set has too many keys. */
+  private async tryAdd(set: KeySet, cursor: KeyCursor, keys: number): Promise<boolean> {
+    const { bytes, firstView } = this;
+    const before = this.postings.slice();
+    if (await this.addSet(set, cursor, keys)) return true;
+    [this.postings, this.bytes, this.firstView] = [before, bytes, firstView];
+    return false;
+  }
+
+  /** Returns false if the set has more than `keys` keys, unless it lists each of them. */
+  private async addSet(set: KeySet, cursor: KeyCursor, keys: number, shapes?: PartShapes): Promise<boolean> {
+    const { ranges } = set;
+    const { backwards, slices } = this.query;
+    const keysMax = this.keys + keys;
+    // A seek often ends at or beyond the start of the next range, which then needs no seek. A namespace subtree
+    // therefore costs only one seek.
+    let key: string | undefined = '';
+    for (const { from, end, isExact } of ranges) {
+      const isAlone = isExact && ranges.length === 1;
+      for (let next: ReturnType<KeyCursor['seek']> = isAlone ? from : key < from ? cursor.seek(from) : key; ; ) {
+        // Most calls complete synchronously, and an `await` would cost more than the call itself.
+        key = next instanceof Promise ? await next : next;
+        if (key === undefined) return true;
+        if (key >= end) break;
+        if (++this.keys > keysMax && !isExact) return false;
+        const visiting = hasKey(set, key, shapes) && cursor.visit(key, this.span, backwards, this.add);
+        if (visiting instanceof Promise) await visiting;
+        if (this.keys % KEYS_AT_ONCE === 0 && slices.isDue) await slices.next();
+        next = isExact ? end : cursor.seek(keyAfter(key));
+      }
+      // The end of an exact range was not found by a seek, so it must not be reused for the next range.
+      if (isExact && key === end) key = '';
+    }
+    return true;
+  }
+
+  private readonly add = (posting: Posting): boolean => {
+    if (!this.covers(posting.index)) return false;
+    if (posting.last <= this.query.afterCounter) return !this.query.backwards;
+    this.postings.push(posting);
+    this.bytes += posting.end - posting.start;
+    if (this.exceeds(2)) {
+      this.trim();
+      if (this.firstView > 0 || this.postings.length > VIEWS_MAX / 2) this.detach();
+    } else if (this.postings.length - this.firstView >= VIEWS_MAX) this.detach(this.firstView);
+    return true;
+  };
+
+  private exceeds(factor: number): boolean {
+    return this.postings.length > factor * this.limits.postings || this.bytes > factor * this.limits.bytes;
+  }
+
+  /** Sorts the postings, and drops whole records from the far end until they fit. */
+  private trim(): void {
+    const { postings, limits } = this;
+    if (postings.length === 0) return;
+    const step = this.query.backwards ? -1 : 1;
+    if (postings.some(({ index }, at) => at > 0 && step * (index - (postings[at - 1]?.index ?? 0)) < 0))
+      postings.sort((left, right) => step * (left.index - right.index));
+    const isCovered = this.covers(postings[postings.length - 1]?.index ?? 0);
+    if (isCovered && postings.length <= limits.postings && this.bytes < limits.bytes) return;
+    let fitting = 0;
+    for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
+      bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);
+    const [nearest, excess] = [postings[0], postings[fitting]];
+    if (nearest !== undefined && excess?.index === nearest.index) {
+      // Too many keys of this record match, so read it from the log instead.
+      postings.splice(0, postings.length, { ...nearest, form: FORMS.log, end: nearest.start });
+      this.isCrowded = true;
+      this.endBefore(nearest.index + step);
+    } else if (excess !== undefined) this.endBefore(excess.index);
+    postings.length = postings.findLastIndex(({ index }) => this.covers(index)) + 1;
+    this.bytes = postings.reduce((sum, { start, end }) => sum + end - start, 0);
+    this.firstView = Math.min(this.firstView, postings.length);
+  }
+
+  private endBefore(index: number): void {
+    const { span } = this;
+    if (this.query.backwards) span.from = Math.max(span.from, index + 1);
+    else span.to = Math.min(span.to, index - 1);
+  }
+}
+
+/** Estimates the number of a part's events in a span. */
+function eventsOf({ after, tail, firstCounter }: IndexPart, { from, to }: Span): number {
+  const records = Math.min(to, tail.index) - Math.max(from - 1, after);
+  return ((tail.nextCounter - firstCounter) * records) / (tail.index - after);
+}
+
+function setOf({ keys }: CountedKeys): KeySet {
+  return { ranges: keys.map(exactRange) };
+}

@@ -1,0 +1,261 @@
+import { assert, ByteSink, ByteSource, type Work } from '../../../base/index.js';
+import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../wire/index.js';
+import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
+import { UNLISTED_TAGS } from '../keys/keys.js';
+import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
+import {
+  type EventSink,
+  type IndexFormat,
+  type IndexPart,
+  type KeyCursor,
+  type KeySummary,
+  type PostingVisitor,
+  postingExtent,
+  readPosting,
+  type Span,
+  writeRecordPosting,
+} from '../keys/posting.js';
+import { RecordKeys } from '../keys/record-keys.js';
+import { scheduleKeysOf } from '../keys/schedule-keys.js';
+import { Shapes } from '../keys/shapes.js';
+import { addSingleEvent } from '../keys/single-event-keys.js';
+import { addSnapshotKey } from '../keys/snapshot-keys.js';
+import { TagNames } from '../keys/tag-names.js';
+import { addBackReference } from './back-references.js';
+import {
+  compareKeyAt,
+  hasKeyAt,
+  insertEntry,
+  keyAt,
+  keyEnd,
+  lowerBound,
+  mergeEntries,
+  sortEntries,
+} from './entries.js';
+import type { RunWriter } from './run-writer.js';
+
+/** The memory per entry for its offset and the sort arrays. */
+const ENTRY_OVERHEAD_BYTES = 48;
+/** Each sorted group of entries is at least this many times as long as the next. */
+const GROUP_RATIO = 32;
+const RECENT_ENTRIES = 256;
+const POSTINGS_AT_ONCE = 1024;
+const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
+
+/**
+ * The newest part of an index, held in memory like an LSM tree's memtable. A record is covered once `tail` has reached
+ * it. Entries are sorted on demand.
+ */
+export class MemoryTable implements IndexPart, KeyCursor, EventSink {
+  readonly format: IndexFormat;
+  readonly tagNames: TagNames | undefined;
+  readonly after: number;
+  readonly firstCounter: number;
+  tail: LogTail;
+  purgedThrough: number;
+  /** The size of the records that the table covers. */
+  logBytes = 0;
+  hasUnlistedTags = false;
+  hasLinks = false;
+  private readonly ownShapes = new Shapes();
+  /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
+  private readonly entries = new ByteSink();
+  private readonly postings = new ByteSink();
+  private lastPosting = 0;
+  private readonly offsets: number[] = [];
+  /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
+  private readonly groups: Uint32Array[] = [];
+  private groupedCount = 0;
+  /** The next entries after the groups, in the same order. A query that follows a small append inserts them here. */
+  private readonly recent: number[] = [];
+  private lists: readonly ArrayLike<number>[] = [this.recent];
+  /** The entries and the postings as of the last sort. */
+  private bytes = Buffer.alloc(0);
+  private postingBytes = this.bytes;
+
+  /** Starts a table for the records after `tail`. */
+  constructor(tail: LogTail, purgedThrough: number, format: IndexFormat) {
+    this.format = format;
+    this.tagNames = format === 2 ? undefined : new TagNames();
+    this.after = tail.index;
+    this.firstCounter = tail.nextCounter;
+    this.tail = tail;
+    this.purgedThrough = purgedThrough;
+  }
+
+  get memoryBytes(): number {
+    return ENTRY_OVERHEAD_BYTES * this.offsets.length + this.entries.byteLength + this.postings.byteLength;
+  }
+
+  /** `linked` holds the events of a link record. */
+  *adding(record: LogRecord, linked?: readonly LinkedEvents[]): Work<void> {
+    assert(follows(this.tail, record), 'the index received a record out of order');
+    const { postingCount } = this;
+    if (record.kind === 'events' && record.eventCount > 0 && !addSingleEvent(record, this)) {
+      const keys = new RecordKeys(record, this);
+      yield* keys.adding();
+      if (!keys.hasCopiedAll) yield* this.addingBackReferences(postingCount);
+    }
+    if (linked !== undefined) {
+      this.hasLinks = true;
+      yield* addingLinkKeys(record, linked, this);
+      yield* this.addingBackReferences(postingCount);
+      // Indexing the link again would read these records again.
+      for (const { recordBytes } of linked) this.logBytes += recordBytes;
+    }
+    addSnapshotKey(record, this);
+    addIdempotencyKeys(record, this);
+    for (const key of scheduleKeysOf(record)) {
+      // The key holds all the information, so the posting only names the record.
+      writeRecordPosting(this.open(key), record.index);
+      if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
+    }
+    this.tail = tailAfter(record);
+    this.logBytes += plainSizeOf(record);
+  }
+
+  private *addingBackReferences(from: number): Work<void> {
+    if (this.format === 2) return;
+    for (let at = from, end = this.postingCount; at < end; at += POSTINGS_AT_ONCE) {
+      const until = Math.min(end, at + POSTINGS_AT_ONCE);
+      this.visitAdded(at, (key, bytes, start) => addBackReference(readPosting(key, bytes, start), this), until);
+      yield;
+    }
+  }
+
+  get postingCount(): number {
+    return this.offsets.length;
+  }
+
+  /** Visits encoded postings in the order in which they were added. `from` and `end` are values of `postingCount`. */
+  visitAdded(from: number, visit: (key: string, bytes: Buffer, start: number) => void, end = this.postingCount): void {
+    this.refreshViews();
+    for (const entry of this.offsets.slice(from, end))
+      visit(keyAt(this.bytes, entry), this.postingBytes, this.postingStart(entry));
+  }
+
+  open(key: string): ByteSink {
+    this.lastPosting = this.postings.byteLength;
+    this.repeat(key);
+    return this.postings;
+  }
+
+  repeat(key: string): void {
+    const { entries } = this;
+    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
+    this.offsets.push(entries.byteLength);
+    entries.uint16(key.length);
+    entries.latin1(key);
+    entries.uint32(this.lastPosting);
+  }
+
+  noteTagged(typeHash: string, namespace: string): void {
+    this.ownShapes.add(typeHash, namespace);
+  }
+
+  shapes(): Shapes {
+    return this.ownShapes;
+  }
+
+  *writing(writer: RunWriter): Work<void> {
+    const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
+    const { bytes, postingBytes } = this;
+    let key = '';
+    let written = 0;
+    for (const entry of entries) {
+      if (!hasKeyAt(bytes, entry, key)) key = keyAt(bytes, entry);
+      const start = this.postingStart(entry);
+      const extent = postingExtent(postingBytes, start);
+      writer.add(key, postingBytes, extent);
+      written += ENTRY_OVERHEAD_BYTES + extent.end - start;
+      if (written < WRITTEN_BYTES_AT_ONCE) continue;
+      written = 0;
+      yield;
+    }
+  }
+
+  cursor(): KeyCursor {
+    return this;
+  }
+
+  seek(key: string): string | undefined {
+    let least: string | undefined;
+    for (const group of this.sorted) {
+      const at = this.lowerBound(group, key, 0);
+      const entry = at < group.length ? group[at] : undefined;
+      if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
+        least = keyAt(this.bytes, entry);
+    }
+    return least;
+  }
+
+  visit(key: string, { from, to }: Span, backwards: boolean, visitor: PostingVisitor): void {
+    for (const group of backwards ? this.sorted.toReversed() : this.sorted) {
+      let at = backwards ? this.lowerBound(group, key, to + 1) - 1 : this.lowerBound(group, key, from);
+      for (; at >= 0 && at < group.length; at += backwards ? -1 : 1) {
+        const entry = group[at] ?? 0;
+        if (compareKeyAt(this.bytes, entry, key) !== 0) break;
+        const posting = readPosting(key, this.postingBytes, this.postingStart(entry));
+        if (posting.index < from || posting.index > to || !visitor(posting)) return;
+      }
+    }
+  }
+
+  summarize(key: string, span: Span): KeySummary | undefined {
+    let summary: KeySummary | undefined;
+    this.visit(key, span, false, (newest) => {
+      summary = { count: (summary?.count ?? 0) + newest.count, oldest: summary?.oldest ?? newest, newest };
+      return true;
+    });
+    return summary;
+  }
+
+  private postingStart(entry: number): number {
+    return this.bytes.readUInt32LE(keyEnd(this.bytes, entry));
+  }
+
+  /** The position of the first entry at or after a key and log index. */
+  private lowerBound(group: ArrayLike<number>, key: string, index: number): number {
+    const startOf = (row: number): number => group[row] ?? 0;
+    return lowerBound({ bytes: this.bytes, rows: group.length, startOf, logIndexOf: this.logIndexOf }, key, index);
+  }
+
+  private readonly logIndexOf = (entry: number): number =>
+    new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
+
+  /** All entries in consecutive sorted lists, oldest first. */
+  private get sorted(): readonly ArrayLike<number>[] {
+    const { offsets, recent, groupedCount } = this;
+    if (groupedCount + recent.length === offsets.length) return this.lists;
+    if (offsets.length - groupedCount > RECENT_ENTRIES) this.sort(GROUP_RATIO);
+    else {
+      this.refreshViews();
+      for (const entry of offsets.slice(groupedCount + recent.length)) insertEntry(this.bytes, recent, entry);
+    }
+    return this.lists;
+  }
+
+  /** Sorts the entries that are in no group, and merges them with the groups less than `ratio` times as long. */
+  private sort(ratio: number): readonly Uint32Array[] {
+    const { groups, offsets, recent } = this;
+    let group: Uint32Array = new Uint32Array(offsets.slice(this.groupedCount + recent.length));
+    this.refreshViews();
+    sortEntries(this.bytes, group);
+    if (recent.length > 0) group = mergeEntries(this.bytes, new Uint32Array(recent.splice(0)), group);
+    for (let older = groups.at(-1); older && older.length < ratio * (group.length + 1); older = groups.at(-1)) {
+      group = mergeEntries(this.bytes, older, group);
+      groups.pop();
+    }
+    groups.push(group);
+    this.groupedCount = offsets.length;
+    this.lists = [...groups, recent];
+    return groups;
+  }
+
+  /** A sink moves to a larger buffer when it is full. */
+  private refreshViews(): void {
+    const { entries, postings } = this;
+    if (entries.capacityBytes !== this.bytes.length) this.bytes = Buffer.from(entries.bytes.buffer);
+    if (postings.capacityBytes !== this.postingBytes.length) this.postingBytes = Buffer.from(postings.bytes.buffer);
+  }
+}

@@ -1,0 +1,102 @@
+import { LIMITS } from '../../../base/index.js';
+import { IndexFault } from '../tree/folder.js';
+import type { IndexTree } from '../tree/index-tree.js';
+import { plainBytesOf } from '../tree/merge-policy.js';
+import type { Run } from '../tree/run.js';
+import type { EventIndexOptions } from './index-options.js';
+import type { IndexTasks, Task } from './index-tasks.js';
+
+const QUIET_TICKS = 2;
+/** Half of the time after which an unused index closes. */
+const UNUSED_TICKS = 5;
+
+interface CompactedIndex {
+  readonly tree: IndexTree | undefined;
+  readonly tasks: IndexTasks;
+  readonly lag: { readonly isBuilding: boolean };
+}
+
+/** Merges the runs of an index, more thoroughly while writes are light. */
+export class Compactor {
+  /** Whether anything has changed since merges were last planned. */
+  isDue = false;
+  /** The ticks since the last query or update. */
+  unusedTicks = 0;
+  private readonly options: EventIndexOptions;
+  private readonly index: CompactedIndex;
+  /**
+   * The size of the records indexed since the last tick, or of their postings if that is larger, and the number of
+   * consecutive ticks in which few bytes were indexed.
+   */
+  private readonly pace = { bytes: 0, quietTicks: 0 };
+
+  constructor(options: EventIndexOptions, index: CompactedIndex) {
+    this.options = options;
+    this.index = index;
+  }
+
+  /** Whether writes are light, which leaves CPU time for thorough merges and for compression. */
+  get isQuiet(): boolean {
+    return this.pace.quietTicks >= QUIET_TICKS && this.pace.bytes < LIMITS.indexQuietBytes;
+  }
+
+  countIndexed(bytes: number): void {
+    this.pace.bytes += bytes;
+  }
+
+  tick(): void {
+    const { pace } = this;
+    pace.quietTicks = pace.bytes < LIMITS.indexQuietBytes ? pace.quietTicks + 1 : 0;
+    pace.bytes = 0;
+    this.unusedTicks++;
+    this.isDue ||= pace.quietTicks === QUIET_TICKS || this.unusedTicks === UNUSED_TICKS;
+  }
+
+  startIfDue(tree: IndexTree): void {
+    if (this.isDue) void this.index.tasks.start('compact', () => this.compact(tree));
+  }
+
+  /**
+   * Merges runs until no merge is due. A large merge becomes a separate task, so that small merges can continue
+   * meanwhile.
+   */
+  private async compact(tree: IndexTree): Promise<void> {
+    const { tasks, lag } = this.index;
+    const { log } = this.options;
+    this.isDue = false;
+    await tree.expire(log.begin.index);
+    const isLarge = (inputs: readonly Run[]): boolean => plainBytesOf(inputs) > LIMITS.indexLargeMergeBytes;
+    const isAllowed = (inputs: readonly Run[]): boolean =>
+      this.options.stored.indexFolder.hasSpaceFor(plainBytesOf(inputs)) &&
+      !(isLarge(inputs) && (tasks.has('consolidate') || tasks.has('purge')));
+    while (tree === this.index.tree) {
+      const inputs = tree.planMerge({
+        removedThrough: log.begin.index,
+        isQuiet: this.isQuiet,
+        isBuilding: lag.isBuilding,
+        isInUse: this.unusedTicks < UNUSED_TICKS,
+        isAllowed,
+      });
+      if (inputs.length === 0) return;
+      if (isLarge(inputs)) void tasks.start('consolidate', () => this.consolidate(tree, inputs));
+      else if (!(await this.merge('compact', tree, inputs))) return;
+    }
+  }
+
+  private async consolidate(tree: IndexTree, inputs: readonly Run[]): Promise<void> {
+    if (await this.merge('consolidate', tree, inputs)) this.isDue = true;
+  }
+
+  /** Returns whether it succeeded. A failed merge does not pause indexing; the next flush starts another attempt. */
+  private async merge(task: Task, tree: IndexTree, inputs: readonly Run[]): Promise<boolean> {
+    const rewrite = this.index.tasks.rewriteFor(task);
+    try {
+      await tree.merge(inputs, rewrite);
+      return true;
+    } catch (error) {
+      if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
+      if (!rewrite.signal.aborted) this.options.observer?.paused(error.message);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import type { LogIndex } from '../../../base/index.js';
+import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
+import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
+import type { LogRecord } from '../../../wire/index.js';
+import type { CountedLog } from '../../added-tags/events-at.js';
+import type { IndexFormat } from '../keys/posting.js';
+import type { IndexBudget } from '../tree/budget.js';
+import type { IndexFolder } from '../tree/folder.js';
+import type { Leadership } from './index-waits.js';
+import type { RebuildObserver } from './rebuild-status.js';
+
+/** The parts of a stream's Raft group that its index uses. */
+export interface IndexedLog extends CountedLog, Leadership {
+  /** @internal See `RaftGroup.avoidLeading`. */
+  avoidLeading(avoids: boolean): void;
+  readonly incarnation: string;
+  readonly storedBytes: number;
+  /** The erased events that the index may still hold. */
+  readonly redaction: () => CurrentRedaction;
+  /** @internal See `RaftGroup.readCached`. */
+  readCached(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined;
+  readonly state: {
+    readonly appliedIndex: LogIndex;
+    readonly appliedBytes: number;
+    readonly machine: {
+      readonly nextCounter: number;
+      /** @internal */
+      readonly links?: LinkDirectory | undefined;
+      /** @internal */
+      readonly ancestry: Ancestry;
+    };
+  };
+}
+
+export interface IndexObserver extends RebuildObserver {
+  /** Called periodically during a build, and with 0 when it has caught up. */
+  building(remainingEvents: number, progress?: string): void;
+  /** Called when the index is corrupt and will be rebuilt. */
+  discarded(reason: string): void;
+}
+
+export interface EventIndexOptions {
+  readonly log: IndexedLog;
+  readonly stored: Pick<GroupLog, 'read'> & { readonly indexFolder: IndexFolder };
+  readonly budget: IndexBudget;
+  readonly clock: Clock;
+  readonly observer: IndexObserver | undefined;
+  readonly onFatal: (error: unknown) => void;
+  /**
+   * Returns the log index of the last erasure whose purge has finished, as stored with the log. Runs from before that
+   * purge are deleted. Default: 0.
+   */
+  readonly purgedThrough?: () => number;
+  /** Returns the newest format that the cluster is known to allow. */
+  readonly format: () => IndexFormat;
+}

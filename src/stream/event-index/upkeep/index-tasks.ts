@@ -1,0 +1,75 @@
+import type { Rewrite } from '../tree/index-tree.js';
+import type { EventIndexOptions } from './index-options.js';
+
+export type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'rebuild' | 'discard';
+
+interface TaskListener {
+  failed(error: unknown): void;
+  /** Also called after a failure. */
+  ended(task: Task): void;
+}
+
+/** The background tasks of one index. At most one of each kind runs at a time. */
+export class IndexTasks {
+  private readonly options: EventIndexOptions;
+  private readonly listener: TaskListener;
+  private readonly running = new Map<Task, Promise<void>>();
+  /** The abort controller for the merge that each task is running. */
+  private readonly merging = new Map<Task, AbortController>();
+
+  constructor(options: EventIndexOptions, listener: TaskListener) {
+    this.options = options;
+    this.listener = listener;
+  }
+
+  get size(): number {
+    return this.running.size;
+  }
+
+  has(task: Task): boolean {
+    return this.running.has(task);
+  }
+
+  get(task: Task): Promise<void> | undefined {
+    return this.running.get(task);
+  }
+
+  all(): Promise<void>[] {
+    return [...this.running.values()];
+  }
+
+  /** Starts a task, or joins the one that is running. Never rejects. */
+  start(task: Task, run: () => Promise<void>): Promise<void> {
+    const end = (): void => {
+      this.running.delete(task);
+      this.merging.delete(task);
+      this.listener.ended(task);
+    };
+    const running =
+      this.running.get(task) ??
+      run()
+        .catch((error: unknown) => this.listener.failed(error))
+        .then(end);
+    this.running.set(task, running);
+    return running;
+  }
+
+  rewriteFor(task: Task): Rewrite {
+    const { merges, rewrites } = this.options.budget;
+    const controller = new AbortController();
+    this.merging.set(task, controller);
+    return {
+      removedThrough: this.options.log.begin.index,
+      queue: task === 'compact' ? merges : rewrites,
+      signal: controller.signal,
+    };
+  }
+
+  abortMerge(task: Task): void {
+    this.merging.get(task)?.abort();
+  }
+
+  abortMerges(): void {
+    for (const controller of this.merging.values()) controller.abort();
+  }
+}

@@ -1,0 +1,173 @@
+import { runSliced } from '../../../async/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.js';
+import { type Ancestry, StreamMachine } from '../../../machine/stream/index.js';
+import { type GroupLog, systemClock } from '../../../raft-group/index.js';
+import { isSamePosition, type LogRecord, type LogTail } from '../../../wire/index.js';
+import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
+import type { IndexFormat } from '../keys/posting.js';
+import { IndexBudget, tableBytesOf } from '../tree/budget.js';
+import { IndexFault, type IndexFolder } from '../tree/folder.js';
+import { IndexTree } from '../tree/index-tree.js';
+import { plainBytesOf } from '../tree/merge-policy.js';
+import type { Run } from '../tree/run.js';
+
+/** The share of an index that a final merge may rewrite. The newest runs are the smallest, so it covers many. */
+const FINAL_MERGE_SHARE = 1 / 6;
+
+export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 'recovered'> {
+  readonly indexFolder: IndexFolder;
+  readonly purge?: { readonly through: number } | undefined;
+}
+
+/**
+ * Indexes a log that no node serves yet, as part of a restore or a repair. If the index cannot be written or a
+ * record cannot be decoded, it stops without an error, because the log matters more. The node builds the rest.
+ */
+export class IndexWriter {
+  private readonly log: UnservedLog;
+  private readonly begin: LogTail;
+  private readonly format: IndexFormat;
+  private readonly budget = new IndexBudget(systemClock);
+  private readonly closing = new AbortController();
+  private tree: IndexTree | undefined;
+  private merging: Promise<void> | undefined;
+  private failure: unknown;
+
+  constructor(log: UnservedLog, begin: LogTail, format: IndexFormat) {
+    this.log = log;
+    this.begin = begin;
+    this.format = format;
+  }
+
+  /** Adds the next records. `stored` resolves once the log has them, because a link record reads its events there. */
+  add(records: readonly LogRecord[], stored?: Promise<unknown>): Promise<void> {
+    return this.attempt(async (tree) => {
+      for (let at = 0; at < records.length; ) {
+        const first = records[at];
+        let linked: LinkedEvents[] | undefined;
+        if (first?.kind === 'tag-links') {
+          await stored;
+          linked = await this.linkedBy(first);
+        }
+        at = await runSliced(this.budget.slices, this.adding(tree, records, at, linked));
+        if (this.isFull(tree)) await this.flush(tree);
+      }
+    });
+  }
+
+  /** Adds the stored records that the index lacks, and reports each step. */
+  addStored(last: LogIndex, onProgress?: (index: number) => void): Promise<void> {
+    return this.attempt(async (tree) => {
+      while (tree.tail.index < last && this.failure === undefined) {
+        await this.add(await this.log.read(logIndex(tree.tail.index + 1), last, LIMITS.readChunkBytes));
+        onProgress?.(tree.tail.index);
+      }
+    });
+  }
+
+  /** Stores the last records, unless they are so few that a node indexes them at once. Call {@link close} next. */
+  finish(): Promise<void> {
+    return this.attempt(async (tree) => {
+      if (tree.active.logBytes >= LIMITS.indexSmallBytes) await this.flush(tree);
+    });
+  }
+
+  /** Merges the newest runs of a finished index, because every command reads each run. This can take minutes. */
+  compact(): Promise<void> {
+    return this.attempt(async (tree) => {
+      await this.merging;
+      await this.merge(tree, FINAL_MERGE_SHARE * plainBytesOf(tree.runs));
+    });
+  }
+
+  /** Records that the finished index holds no erased data. Returns false if the index cannot be written. */
+  async markPurged(through: LogIndex): Promise<boolean> {
+    const { begin, budget } = this;
+    this.closing.abort();
+    await this.merging;
+    const rewrite = { removedThrough: begin.index, queue: budget.rewrites, signal: new AbortController().signal };
+    await this.attempt((tree) => tree.purge({ through, counters: [] }, rewrite, { begin }));
+    return this.failure === undefined;
+  }
+
+  /** Abandons a running merge, which the node can repeat while it serves. */
+  async close(): Promise<void> {
+    this.closing.abort();
+    await this.merging;
+    this.tree?.close();
+  }
+
+  private async attempt(step: (tree: IndexTree) => Promise<void>): Promise<void> {
+    try {
+      if (this.failure !== undefined) throw this.failure;
+      this.tree ??= await this.load();
+      await step(this.tree);
+    } catch (error) {
+      this.failure = error;
+      if (!(error instanceof IndexFault || error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  private load(): Promise<IndexTree> {
+    const { log, budget, begin, format } = this;
+    const { incarnation, tail: last, state } = log.recovered;
+    const purgedThrough = log.purge?.through ?? 0;
+    const contains = async (tail: LogTail): Promise<boolean> =>
+      tail.index <= last.index && isSamePosition(tail, (await log.read(tail.index, tail.index, 1))[0]);
+    let ancestry: Ancestry | undefined;
+    const descendsFrom = (other: string): boolean => {
+      ancestry ??= StreamMachine.decode(state).ancestry;
+      return ancestry.descendsFrom(other);
+    };
+    return IndexTree.load(
+      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough, format: () => format },
+      { begin, contains, descendsFrom, purgedThrough },
+    );
+  }
+
+  private linkedBy(link: LogRecord): Promise<LinkedEvents[]> {
+    const { log, begin, budget } = this;
+    const [read, indexOfCounter] = [log.read.bind(log), log.indexOfCounter.bind(log)];
+    return readLinked({ begin, commitIndex: link.index, read, indexOfCounter }, link, budget.slices);
+  }
+
+  /** Stops at a full table and before the next link record. Returns the position of the first record that is left. */
+  private *adding(tree: IndexTree, records: readonly LogRecord[], from: number, linked?: LinkedEvents[]): Work<number> {
+    for (let at = from; ; at++) {
+      const record = records[at];
+      if (record === undefined || (at > from && (record.kind === 'tag-links' || this.isFull(tree)))) return at;
+      yield* tree.active.adding(record, at === from ? linked : undefined);
+    }
+  }
+
+  private isFull({ active }: IndexTree): boolean {
+    return Math.max(active.memoryBytes, active.logBytes) >= tableBytesOf(this.log.indexFolder);
+  }
+
+  private async flush(tree: IndexTree): Promise<void> {
+    tree.freeze();
+    await tree.flush(false);
+    this.merging ??= this.merge(tree).finally(() => {
+      this.merging = undefined;
+    });
+    // A node with too many runs would delay its first writes.
+    if (tree.runs.length >= LIMITS.indexRuns * (2 / 3)) await this.merging;
+  }
+
+  /** With `finalBytes`, it merges thoroughly, but at most that much at a time. Never rejects. */
+  private async merge(tree: IndexTree, finalBytes?: number): Promise<void> {
+    const removedThrough = this.begin.index;
+    const isBuilding = finalBytes === undefined;
+    const isAllowed = (inputs: readonly Run[]): boolean =>
+      (isBuilding || plainBytesOf(inputs) <= finalBytes) && this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
+    try {
+      for (;;) {
+        const inputs = tree.planMerge({ removedThrough, isQuiet: !isBuilding, isBuilding, isAllowed });
+        if (inputs.length === 0) return;
+        await tree.merge(inputs, { removedThrough, queue: this.budget.merges, signal: this.closing.signal });
+      }
+    } catch (error) {
+      if (!(error instanceof IndexFault)) this.failure = error;
+    }
+  }
+}

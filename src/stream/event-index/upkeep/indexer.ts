@@ -1,0 +1,449 @@
+import { runSliced } from '../../../async/index.js';
+import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
+import type { Timer } from '../../../raft-group/index.js';
+import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../wire/index.js';
+import { LinkReader } from '../../added-tags/link-reader.js';
+import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
+import { type BudgetUser, tableBytesOf } from '../tree/budget.js';
+import { IndexFault, type IndexReader, type Purge } from '../tree/folder.js';
+import { findIndexFault } from '../tree/index-check.js';
+import { IndexTree } from '../tree/index-tree.js';
+import { Compactor } from './compactor.js';
+import { IndexLag } from './index-lag.js';
+import type { EventIndexOptions, IndexedLog } from './index-options.js';
+import { IndexPause } from './index-pause.js';
+import { IndexTasks, type Task } from './index-tasks.js';
+import { IndexWaits } from './index-waits.js';
+import { Rebuilder } from './rebuild.js';
+import { RebuildStatus } from './rebuild-status.js';
+
+/**
+ * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
+ * are added in batches in the background, and before a query that needs them. An idle index is closed.
+ */
+export class Indexer implements BudgetUser {
+  readonly links: LinkReader;
+  readonly tasks: IndexTasks;
+  readonly pause: IndexPause;
+  readonly lag: IndexLag;
+  readonly waits: IndexWaits;
+  readonly rebuild: RebuildStatus;
+  /** Undefined while the index is closed. */
+  tree: IndexTree | undefined;
+  private readonly log: IndexedLog;
+  private readonly compactor: Compactor;
+  private readonly options: EventIndexOptions;
+  private timer: Timer | undefined;
+  /** A log smaller than this is cheaper to reindex than to store an index for. */
+  private readonly smallBytes: number;
+  /** The size of the records that are applied but not yet indexed. */
+  private debtBytes: number;
+  private readonly seen: { appliedBytes: number; beginIndex: number };
+  private isFlushDue = false;
+  /** The log index of the last erasure whose purge has started. */
+  private purgingThrough = 0;
+  private discards = 0;
+  private usedMs = 0;
+  /** The last record that the stored runs should cover. Any lag after it is due to recent writes, not to lost files. */
+  private expectedThrough: number;
+  /** Whether the index is closed, and has runs to convert once the cluster allows it. */
+  private awaitsFormat = false;
+  private isStopped = false;
+
+  constructor(options: EventIndexOptions) {
+    const { log, stored } = options;
+    this.options = options;
+    this.log = log;
+    this.links = new LinkReader(log);
+    this.tasks = new IndexTasks(options, { failed: (error) => this.fail(error), ended: (task) => this.onEnded(task) });
+    this.pause = new IndexPause(options);
+    this.lag = new IndexLag(options, this);
+    this.compactor = new Compactor(options, this);
+    this.waits = new IndexWaits(this.lag, log, options.clock);
+    this.rebuild = new RebuildStatus(log, options.clock, options.observer, () => this.hasFailed);
+    this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
+    this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
+    this.expectedThrough = log.storedBytes < this.smallBytes ? 0 : Number.POSITIVE_INFINITY;
+    this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
+    stored.indexFolder.onScrub((files) => this.scrub(files));
+  }
+
+  get isOpen(): boolean {
+    return this.tree !== undefined;
+  }
+
+  /** Whether the index is current enough that queries scan little or none of the log. */
+  get isUsable(): boolean {
+    return !this.isPaused && !this.tasks.has('discard') && !this.lag.isFarBehind;
+  }
+
+  get hasFailed(): boolean {
+    return this.pause.failure !== undefined;
+  }
+
+  /** Whether waiting is pointless, so that queries must scan the log. */
+  get isStalled(): boolean {
+    return this.isStopped || this.hasFailed || this.options.budget.isStuck;
+  }
+
+  /** Whether writes outpace the index, so that new writes must be delayed. */
+  get isOverloaded(): boolean {
+    const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
+    // Many small events take longer to index than their size suggests.
+    const isOutrun = this.debtBytes > LIMITS.indexSmallBytes && !this.lag.isBuilding && this.lag.lagsBy(1);
+    return (awaitsMerges || isOutrun || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
+  }
+
+  /** Keeps the index open, slows a conversion down, and postpones compression. */
+  markUsed(): void {
+    this.usedMs = this.options.clock.nowMs();
+    this.compactor.unusedTicks = 0;
+  }
+
+  /** Call after records were applied or removed. */
+  onTurn(): void {
+    const { seen, log } = this;
+    this.debtBytes += log.state.appliedBytes - seen.appliedBytes;
+    seen.appliedBytes = log.state.appliedBytes;
+    if (this.debtBytes < this.smallBytes && seen.beginIndex === log.begin.index) return;
+    this.compactor.isDue ||= seen.beginIndex !== log.begin.index;
+    seen.beginIndex = log.begin.index;
+    if (this.isPaused) return;
+    // Wait a moment, so that the acknowledgements of these records are sent first.
+    this.timer ??= this.options.clock.after(1, () => {
+      this.timer = undefined;
+      this.startDueTasks();
+    });
+  }
+
+  /** See `EventIndex.purge`. */
+  async purge(purge: Purge): Promise<void> {
+    // A running update may have read its records before they were purged.
+    await this.tasks.get('update');
+    await this.tasks.get('purge');
+    this.purgingThrough = Math.max(this.purgingThrough, purge.through);
+    await this.tasks.get('rebuild');
+    for (let isDone = false; !isDone; ) {
+      if (this.isPaused) throw purgeDelayed(this.isStopped ? 'the replica has stopped' : this.pause.reason);
+      if (this.rebuild.isRepairing) throw purgeDelayed(this.rebuild.progress);
+      this.markUsed();
+      const { tree, tasks } = this;
+      if (tree === undefined) await (tasks.get('discard') ?? this.update());
+      else if (await tree.areTablesPurged(purge)) isDone = await this.purgeRuns(tree, purge);
+      else {
+        if (tree.frozen === undefined) this.isFlushDue = true;
+        this.startDueTasks();
+        await (tasks.get('flush') ?? tasks.get('update'));
+      }
+    }
+  }
+
+  /** Returns false if the index was closed or discarded meanwhile. */
+  private async purgeRuns(tree: IndexTree, purge: Purge): Promise<boolean> {
+    if (tree !== this.tree) return false;
+    let outcome: 'unfinished' | 'finished' | IndexFault = 'unfinished';
+    // Abort a large merge, because it could take minutes and its output would have to be rewritten anyway.
+    this.tasks.abortMerge('consolidate');
+    await this.tasks.start('purge', async () => {
+      try {
+        await tree.purge(purge, this.tasks.rewriteFor('purge'), this.log);
+        outcome = 'finished';
+      } catch (error) {
+        if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
+        outcome = error;
+      }
+    });
+    if (tree !== this.tree) return false;
+    if (typeof outcome === 'object') throw purgeDelayed((outcome as IndexFault).message);
+    return outcome !== 'unfinished';
+  }
+
+  get freeableBytes(): number {
+    return this.isFlushDue ? 0 : (this.tree?.active.memoryBytes ?? 0);
+  }
+
+  shrink(): void {
+    this.isFlushDue = true;
+    this.startDueTasks();
+  }
+
+  tick(): void {
+    if (this.awaitsFormat && this.options.format() === 2) return;
+    if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.tasks.abortMerges();
+    this.compactor.tick();
+    this.startDueTasks();
+    this.trackBuild();
+    this.rebuild.update();
+    const { tree } = this;
+    if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
+    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs || this.rebuild.isUnfinished) return;
+    if (tree.active.logBytes >= this.smallBytes) {
+      this.shrink();
+      return;
+    }
+    this.debtBytes = tree.active.logBytes;
+    this.expectedThrough = tree.active.after;
+    this.close();
+    this.awaitsFormat = tree.format === 2 && tree.runs.length > 0;
+    if (this.awaitsFormat) this.options.budget.use(this, 0);
+    else this.options.budget.leave(this);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.timer?.cancel();
+    this.waits.check();
+    this.close();
+    this.options.budget.leave(this);
+  }
+
+  /** Verifies the files without opening the index, and starts a rebuild if they are corrupt. */
+  private async scrub(files: IndexReader): Promise<string | undefined> {
+    const { log, discards } = this;
+    if (this.isStopped || this.tasks.has('discard')) return undefined;
+    const fault = await findIndexFault(files, {
+      removedThrough: () => log.begin.index,
+      used: () => this.tree?.fileNames,
+    });
+    // Ignore the fault if the index was discarded during the check, because a rebuild reuses the file names.
+    if (fault === undefined || this.isStopped || discards !== this.discards) return undefined;
+    if (!this.isOpen && this.canUpdate) await this.update();
+    // Opening the index may have discarded it, or deleted the file as unused.
+    const isUsed = fault.file === undefined || this.tree?.fileNames.includes(fault.file) !== false;
+    if (discards === this.discards && isUsed) this.fail(fault);
+    return fault.message;
+  }
+
+  private get isPaused(): boolean {
+    return this.isStopped || this.pause.isActive;
+  }
+
+  private get isBehind(): boolean {
+    return (this.tree?.tail.index ?? -1) < this.log.state.appliedIndex;
+  }
+
+  get canUpdate(): boolean {
+    if (this.isPaused || this.tasks.has('discard')) return false;
+    return this.tree === undefined || !(this.options.budget.isExhausted || this.isFull(this.tree));
+  }
+
+  /**
+   * Whether the active memory table must be flushed. The limit on log bytes caps the reindexing work after a restart.
+   */
+  private isFull({ active }: IndexTree): boolean {
+    return Math.max(active.memoryBytes, active.logBytes) >= this.tableBytes;
+  }
+
+  private get tableBytes(): number {
+    return tableBytesOf(this.options.stored.indexFolder);
+  }
+
+  /** Replaces a table that was started before the cluster allowed format 3. A small one is cheapest to index again. */
+  private upgradeTable(): void {
+    const { tree } = this;
+    if (tree === undefined || tree.active.format === tree.format) return;
+    if (tree.active.logBytes >= this.smallBytes) this.isFlushDue = true;
+    else if (this.tasks.size === 0) this.close();
+  }
+
+  /**
+   * Whether the log is small and the oldest run mostly holds expired events, as happens after retention has rewritten
+   * the log. Reindexing is then the cheapest way to free the space.
+   */
+  private isMostlyExpired(tree: IndexTree): boolean {
+    const { begin, storedBytes } = this.log;
+    if (storedBytes > LIMITS.rewrittenBytes) return false;
+    return tree.bytesSpanning(begin.index) > LIMITS.reclaimedBytesMin + 2 * storedBytes;
+  }
+
+  /** Starts the tasks that are due. */
+  startDueTasks(): void {
+    this.upgradeTable();
+    const { tree, tasks, log } = this;
+    const { budget } = this.options;
+    if (this.isPaused || tasks.has('discard')) return;
+    if (tree !== undefined && (tree.tail.index < log.begin.index || this.isMostlyExpired(tree))) {
+      // A snapshot or retention has overtaken the index.
+      this.discard();
+      return;
+    }
+    if (tree !== undefined && !tree.frozen && !tasks.has('update') && (this.isFlushDue || this.isFull(tree))) {
+      this.isFlushDue = false;
+      if (tree.tail.index > tree.active.after) tree.freeze();
+    }
+    if (tree?.frozen !== undefined)
+      void this.tasks.start('flush', () => budget.flushes.run(() => tree.flush(this.compactor.isQuiet)));
+    if (tree !== undefined) this.compactor.startIfDue(tree);
+    if (this.isBehind && this.canUpdate) void this.update();
+    this.startRebuild();
+  }
+
+  /** A conversion waits for a build, because requests wait for that too. */
+  private startRebuild(): void {
+    const { rebuild } = this;
+    if (rebuild.isDue && (rebuild.isRepairing || !this.lag.isBuilding))
+      void this.tasks.start('rebuild', () => rebuild.step(this.tasks.rewriteFor('rebuild')));
+  }
+
+  private onEnded(task: Task): void {
+    if (this.isStopped) return;
+    if (task === 'update' || task === 'flush') this.trackBuild();
+    if (task === 'flush' || task === 'purge' || task === 'rebuild') this.compactor.isDue = true;
+    if (task === 'rebuild' || task === 'discard') this.lag.updateCandidacy();
+    this.onChanged();
+  }
+
+  private onChanged(): void {
+    this.options.budget.use(this, this.tree?.tableBytes ?? 0);
+    this.options.budget.relieve();
+    this.waits.check();
+    this.startDueTasks();
+  }
+
+  /**
+   * Adds the missing records at once if they are few, small and cached, as they are for a load between two commands. A
+   * task would cost more than the indexing.
+   */
+  catchUp(tree: IndexTree): void {
+    if (this.tasks.has('update') || !this.canUpdate) return;
+    const { log } = this;
+    const records = log.readCached(logIndex(tree.tail.index + 1), log.state.appliedIndex, CATCH_UP_BYTES);
+    if (records === undefined || this.links.lastIndex > tree.tail.index) return;
+    try {
+      finish(this.adding(tree, records));
+      if (!this.isBehind) this.debtBytes = 0;
+    } catch (error) {
+      this.fail(error);
+    }
+    this.onChanged();
+  }
+
+  /** Opens the index, or adds the next records to it. */
+  update(): Promise<void> {
+    const { tree } = this;
+    const { budget } = this.options;
+    this.markUsed();
+    return this.tasks.start('update', () =>
+      budget.updates.run(() => (tree === undefined ? this.open() : this.extend(tree))),
+    );
+  }
+
+  private async open(): Promise<void> {
+    const { log, stored, budget, clock } = this.options;
+    this.awaitsFormat = false;
+    // After a restart, a run may cover records that this node does not yet know to be committed.
+    const contains = async (tail: LogTail): Promise<boolean> =>
+      isSamePosition(tail, (await stored.read(tail.index, tail.index, 1))[0]);
+    const { incarnation, begin } = log;
+    const purgedThrough = this.options.purgedThrough ?? (() => 0);
+    const logPurgedThrough = (): number => {
+      // Reads hide the events of every loaded erasure, so the records that are indexed from now on need no purge.
+      const hidden = log.redaction();
+      return Math.max(purgedThrough(), this.purgingThrough, hidden instanceof Promise ? 0 : (hidden?.through ?? 0));
+    };
+    const descendsFrom = (other: string): boolean => log.state.machine.ancestry.descendsFrom(other);
+    const tree = await IndexTree.load(
+      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
+      { begin, contains, descendsFrom, purgedThrough: purgedThrough() },
+    );
+    if (this.isStopped) return;
+    this.tree = tree;
+    if (tree.corruption !== undefined) this.options.observer?.discarded(tree.corruption);
+    const isBusy = (): boolean => clock.nowMs() - this.usedMs < LIMITS.indexTickMs;
+    const shared = { folder: stored.indexFolder, budget, logPurgedThrough };
+    this.rebuild.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });
+    this.compactor.isDue = true;
+    if (!this.isBehind) this.debtBytes = 0;
+    this.pause.failure = undefined;
+    if (tree.tail.index < this.expectedThrough && this.lag.isFarBehind) this.lag.startBuild();
+    this.expectedThrough = 0;
+  }
+
+  private async extend(tree: IndexTree): Promise<void> {
+    const { log, budget } = this.options;
+    if (budget.slices.isDue) await budget.slices.next();
+    const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, 4 * this.smallBytes);
+    const linkAt = records.findIndex(({ kind }) => kind === 'tag-links');
+    // A link record needs further reads, so it is added alone.
+    const link = linkAt === 0 ? records[0] : undefined;
+    const linked = link && (await readLinked(log, link, budget.slices));
+    await runSliced(budget.slices, this.adding(tree, linkAt === -1 ? records : records.slice(0, linkAt || 1), linked));
+    if (tree.frozen === undefined) this.pause.failure = undefined;
+    if (!this.isBehind) this.debtBytes = 0;
+  }
+
+  private *adding({ active }: IndexTree, records: readonly LogRecord[], linked?: readonly LinkedEvents[]): Work<void> {
+    for (const record of records) {
+      const tableBytes = active.memoryBytes;
+      yield* active.adding(record, linked);
+      this.lag.countIndexed(record.kind === 'events' ? record.eventCount : 0);
+      const bytes = plainSizeOf(record);
+      this.debtBytes = Math.max(0, this.debtBytes - bytes);
+      // An event with tags is copied several times, so it causes more merging than its size in the log suggests.
+      this.compactor.countIndexed(Math.max(bytes, active.memoryBytes - tableBytes));
+      if (active.memoryBytes >= LIMITS.indexTableBytes) return;
+    }
+  }
+
+  fail(error: unknown): void {
+    const { observer, onFatal } = this.options;
+    if (this.isStopped || this.tasks.has('discard')) return;
+    const wasRepairing = this.rebuild.isRepairing;
+    if (error instanceof IndexFault && error.kind === 'corrupt' && this.rebuild.accepts(error)) {
+      // Queries wait for the repair, so it must not wait for a conversion or a large merge.
+      if (!wasRepairing) for (const task of ['rebuild', 'consolidate'] as const) this.tasks.abortMerge(task);
+      this.lag.updateCandidacy();
+      this.startDueTasks();
+    } else if (error instanceof IndexFault && error.kind === 'corrupt') {
+      observer?.discarded(error.message);
+      this.expectedThrough = Number.POSITIVE_INFINITY;
+      this.pause.afterCorruption(error);
+      this.discard();
+    } else if (error instanceof FlotillaError && error.code === 'NO_LEADER') {
+      this.pause.forErasure(error);
+    } else if (error instanceof IndexFault || error instanceof FlotillaError) {
+      const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
+      if (!isOvertaken) this.pause.afterFailure(error);
+    } else {
+      this.stop();
+      onFatal(error);
+    }
+  }
+
+  /** Deletes the index, which is then rebuilt from the log. */
+  private discard(): void {
+    const { indexFolder } = this.options.stored;
+    this.discards++;
+    this.lag.restartBuild();
+    const running = this.tasks.all();
+    const remove = async (): Promise<void> => {
+      await Promise.all(running);
+      for (const name of await indexFolder.list()) await indexFolder.remove(name);
+    };
+    this.close();
+    void this.tasks.start('discard', () => remove().catch((error: Error) => this.pause.afterFailure(error)));
+  }
+
+  private close(): void {
+    this.tasks.abortMerges();
+    this.tree?.close();
+    this.tree = undefined;
+    this.rebuild.rebuilder = undefined;
+    this.rebuild.update();
+    this.isFlushDue = false;
+  }
+
+  private trackBuild(): void {
+    if (!this.isBehind && this.tree?.frozen === undefined) this.pause.failure = undefined;
+    if (!this.lag.trackBuild()) return;
+    // A restart would otherwise repeat the end of the build.
+    this.isFlushDue = true;
+    this.compactor.isDue = true;
+  }
+}
+
+function purgeDelayed(reason: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `cannot purge the index yet: ${reason}`);
+}
+
+const CATCH_UP_BYTES = 8 * 1024;
