@@ -8,7 +8,7 @@ const LAYERS = [
   'src/node',
   'src/load-test',
   'src/offline',
-  'src/migrate',
+  'src/upgrade',
   'src/grpc',
   'src/http',
   'src/service',

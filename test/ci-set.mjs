@@ -10,8 +10,8 @@ export const ALWAYS = [
   'test/cluster/erasure/',
   'test/cluster/membership/',
   // The data and the programs of earlier releases.
-  'test/migrate/fixtures.',
-  'test/migrate/backups.',
+  'test/upgrade/fixtures.',
+  'test/upgrade/backups.',
   'test/cluster/compat/rolling-upgrade.',
   'test/cluster/compat/node-surface.',
   'test/compat/',

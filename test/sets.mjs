@@ -20,7 +20,7 @@ const UNRECORDED_SECONDS = { standard: 1, long: 60 };
 /** `npm test` runs the standard files that take less time than this. */
 const QUICK_SECONDS = 2;
 /** It also runs these, so that it covers every layer and a real failover. */
-const ALWAYS_QUICK = ['test/smoke/failover.test.ts', 'test/migrate/upgrade.test.ts'];
+const ALWAYS_QUICK = ['test/smoke/failover.test.ts', 'test/upgrade/upgrade.test.ts'];
 
 export const SETS = {
   all: () => true,

@@ -3,11 +3,11 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { missEvent } from '../../test/cluster/compat/version-6-calls.js';
-import { unpack } from '../../test/migrate/fixtures.js';
 import { Receiver } from '../../test/support/clients/receiver.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
 import { CommandProcess } from '../../test/support/processes/command-process.js';
 import { until } from '../../test/support/until.js';
+import { unpack } from '../../test/upgrade/fixtures.js';
 import { importBuilt } from './cli-flags.js';
 
 /** The commands of a row run in order, and the rows run concurrently. */

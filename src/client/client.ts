@@ -19,6 +19,10 @@ import { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
 import { type ClientContext, clientClosed } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { ConsumerGroup } from './consumers/consumer-group.js';
+import { type GroupInfo, infoOf } from './consumers/group-info.js';
+import type { GroupOptions } from './consumers/group-options.js';
+import { RunningWorkers } from './consumers/running-workers.js';
 import {
   type ErasedRanges,
   type EraseOptions,
@@ -28,10 +32,6 @@ import {
   erasuresOf,
   exportErasures,
 } from './erasure.js';
-import { ConsumerGroup } from './groups/consumer-group.js';
-import { type GroupInfo, infoOf } from './groups/group-info.js';
-import type { GroupOptions } from './groups/group-options.js';
-import { RunningWorkers } from './groups/running-workers.js';
 import { deleteImport, importsOf } from './imports/import-calls.js';
 import type {
   ImportInfo,

@@ -50,6 +50,13 @@ export type { ClientOptions } from './client-options.js';
 export type { IdempotentProducer, Retry } from './compat/index.js';
 export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
+export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.js';
+export { Delivery, type RetryOptions } from './consumers/delivery.js';
+export type { LoopOptions } from './consumers/delivery-loop.js';
+export type { GroupInfo, GroupMember } from './consumers/group-info.js';
+export type { GroupJob, JobSelection, JobsOptions } from './consumers/group-jobs.js';
+export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
+export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
 export type { DiagnoseOptions } from './diagnostics.js';
 export type { BackupPurge } from './erasure.js';
 export {
@@ -60,13 +67,6 @@ export {
   type PurgedOptions,
   type ReplicaPurge,
 } from './erasure.js';
-export { ConsumerGroup, type RunOptions } from './groups/consumer-group.js';
-export { Delivery, type RetryOptions } from './groups/delivery.js';
-export type { LoopOptions } from './groups/delivery-loop.js';
-export type { GroupInfo, GroupMember } from './groups/group-info.js';
-export type { GroupJob, JobSelection, JobsOptions } from './groups/group-jobs.js';
-export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './groups/group-options.js';
-export type { ParkedEvent, ParkedOptions, UnparkOptions } from './groups/parked-events.js';
 export type {
   ImportDifference,
   ImportInfo,

@@ -5,8 +5,8 @@ import { checkText, wordOf } from './arguments.js';
 import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
-import { warnOfUnusedKeys } from './groups/group-creation.js';
-import { type GroupInfo, infoOf as groupInfoOf } from './groups/group-info.js';
+import { warnOfUnusedKeys } from './consumers/group-creation.js';
+import { type GroupInfo, infoOf as groupInfoOf } from './consumers/group-info.js';
 import {
   DELIVERY_KINDS,
   type GroupChanges,
@@ -14,8 +14,8 @@ import {
   settingsOf as groupSettingsOf,
   PROGRESS_KEYS,
   startOf,
-} from './groups/group-options.js';
-import { durationOf, wholeNumberOf } from './groups/numbers.js';
+} from './consumers/group-options.js';
+import { durationOf, wholeNumberOf } from './consumers/numbers.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';

@@ -12,12 +12,12 @@ import {
 import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { HostedGroup } from '../raft-group/index.js';
 import { accountExists, NoLocalReplicaError } from '../service/index.js';
 import { listQuarantineDirectories, processBudget } from '../storage/index.js';
 import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream } from '../stream/index.js';
+import { ClusterBootstrap } from '../upgrade/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { retentionHold } from './backup/retention-hold.js';

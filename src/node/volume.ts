@@ -1,5 +1,4 @@
 import { LIMITS } from '../base/index.js';
-import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../migrate/index.js';
 import {
   type Ballast,
   BallastFile,
@@ -14,6 +13,7 @@ import {
   openNodeDirectory,
 } from '../storage/index.js';
 import type { Logging } from '../telemetry/index.js';
+import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../upgrade/index.js';
 import type { ServerConfig } from './config/index.js';
 
 /** A node's locked directory and the disk that holds it. */

@@ -2,11 +2,11 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type ActorId, actorId, FlotillaError, LIMITS } from '../base/index.js';
-import { requireKnownFormats } from '../migrate/index.js';
 import { isWindows, removePath } from '../platform/index.js';
 import { lockDirectoryForReading, nodePathOf } from '../storage/directory/index.js';
 import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.js';
 import { openLevelDatabase, pathExists, withMirror, withOriginalPath } from '../storage/level/index.js';
+import { requireKnownFormats } from '../upgrade/index.js';
 
 /** Identifies a stopped node. */
 export interface StoppedNodeAddress {

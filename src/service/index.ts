@@ -1,6 +1,7 @@
 /** Implements the transport-independent operations of the API, including authorization, validation and routing. */
 
 export { type Caller, unrestricted } from '../base/index.js';
+export type { AggregateUseCases } from './aggregates/aggregates.js';
 export type { AccessUseCases } from './auth/access.js';
 export { accountExists } from './auth/account-ref.js';
 export { authenticate } from './auth/authenticate.js';
@@ -24,20 +25,15 @@ export {
 } from './cluster/cluster.js';
 export { addMember, type MembersView, transferAndWait } from './cluster/members.js';
 export type { StatusEvent } from './cluster/status-events.js';
-export type { AggregateUseCases } from './derived/aggregates.js';
-export type { ProjectionStatus } from './derived/projection-status.js';
-export type { ProjectionUseCases } from './derived/projections.js';
+export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
+export { backlogOf } from './consumers/group-info.js';
+export type * from './consumers/group-member.js';
+export type * from './consumers/groups.js';
+export type * from './consumers/member-messages.js';
+export type * from './consumers/webhooks.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';
 export type { ErasureUseCases, QuarantinedCopies } from './erasure/erasures.js';
-export type { GroupInfo, GroupStart, NewGroupSettings } from './groups/group-info.js';
-export { backlogOf } from './groups/group-info.js';
-export type * from './groups/group-member.js';
-export type * from './groups/groups.js';
-export type * from './groups/member-messages.js';
-export type { RecurringStatus } from './groups/recurring.js';
-export type { ScheduleUseCases } from './groups/schedule.js';
-export type * from './groups/webhooks.js';
 export {
   type Arrival,
   type BatchContent,
@@ -48,12 +44,16 @@ export {
 } from './produce/append-admission.js';
 export { hashOfKey } from './produce/hashed-key.js';
 export type * from './produce/produce-messages.js';
+export type { ProjectionStatus } from './projections/projection-status.js';
+export type { ProjectionUseCases } from './projections/projections.js';
 export type { ChannelUseCases, NewChannel } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
 export { ReadResources, type ScanThreads } from './read/read-resources.js';
 export type { Subscribed } from './read/subscriptions.js';
 export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
 export type { Relay } from './routing/relayed-calls.js';
+export type { RecurringStatus } from './schedule/recurring.js';
+export type { ScheduleUseCases } from './schedule/schedule.js';
 export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
 export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
 export type { EventUseCases, GetRequest, OpenedAs } from './streams/events.js';

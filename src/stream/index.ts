@@ -27,11 +27,11 @@ export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
 export { onlyNames } from './namespace-search.js';
 export * from './ports.js';
-export type { FailureInfo, ProjectionHealth, RunningBatch } from './projection-monitor.js';
-export { parseRecurringEvent, type RecurringDefinition } from './recurring/definition.js';
-export { cronWarningOf, timingRefusalOf, weekdayWarningOf } from './recurring/dialects.js';
-export { exceedsRateLimit } from './recurring/frequency.js';
-export type { RecurringTarget } from './recurring/recurring-schedules.js';
+export type { FailureInfo, ProjectionHealth, RunningBatch } from './projections/projection-monitor.js';
+export { cronWarningOf, timingRefusalOf, weekdayWarningOf } from './schedule/cron-dialects.js';
+export { exceedsRateLimit } from './schedule/frequency.js';
+export { parseRecurringEvent, type RecurringDefinition } from './schedule/recurring-definition.js';
+export type { RecurringTarget } from './schedule/recurring-schedules.js';
 export type { ScheduledState } from './schedule/scheduler.js';
 export { type OpenedProducer, Stream } from './stream.js';
 export {

@@ -76,7 +76,7 @@ const REPORTED_ELSEWHERE = new Set([
   'src/peer/inbound-streams.ts',
   'src/peer/outbound-streams.ts',
   'src/rpc/client-call.ts',
-  'src/service/groups/group-member.ts',
+  'src/service/consumers/group-member.ts',
   'src/service/read/read-request.ts',
   'src/sim/simulation.ts',
   'src/storage/log/segmented-log.ts',

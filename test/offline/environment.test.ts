@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
 import { actorId, FlotillaError } from '../../src/base/index.js';
-import { migrateDirectory } from '../../src/migrate/index.js';
 import {
   dumpNode,
   inspectNode,
@@ -14,8 +13,9 @@ import {
   salvageStream,
   verifyNode,
 } from '../../src/offline/index.js';
-import { Unpacked } from '../migrate/fixtures.js';
+import { migrateDirectory } from '../../src/upgrade/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
+import { Unpacked } from '../upgrade/fixtures.js';
 import { filesIn, runNode } from './rescue-fixture.js';
 
 type Call = 'copyFile' | 'mkdir' | 'readdir' | 'readFile' | 'open';

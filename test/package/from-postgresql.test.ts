@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { toArray } from '../cluster/compat/to-array.js';
-import { versionActive } from '../cluster/migrate/releases.js';
+import { versionActive } from '../cluster/upgrade/releases.js';
 import { blocksOf } from '../support/docs.js';
 import { withReadyCluster } from '../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';

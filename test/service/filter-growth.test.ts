@@ -5,7 +5,7 @@ import type { FilterOrigin } from '../../src/machine/stream/index.js';
 import { ActiveVersion } from '../../src/operations/index.js';
 import { namespacesFor } from '../../src/service/auth/authorize.js';
 import { grownGroupFilter, growthOf } from '../../src/service/auth/filter-growth.js';
-import { type NewGroupSettings, settingsOf } from '../../src/service/groups/group-info.js';
+import { type NewGroupSettings, settingsOf } from '../../src/service/consumers/group-info.js';
 import { storedFilter } from '../../src/service/read/stored-filter.js';
 
 const ONE_GROUP = { groups: ['billing'] };

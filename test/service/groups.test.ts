@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
-import type { MemberStream } from '../../src/service/groups/group-member.js';
-import { GroupUseCases } from '../../src/service/groups/groups.js';
-import type { MemberAnswer, MemberRequest } from '../../src/service/groups/member-messages.js';
-import type { ParkedRequest, UnparkRequest } from '../../src/service/groups/parked-events.js';
+import type { MemberStream } from '../../src/service/consumers/group-member.js';
+import { GroupUseCases } from '../../src/service/consumers/groups.js';
+import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.js';
+import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';

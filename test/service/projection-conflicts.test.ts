@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { formatEventId } from '../../src/event/index.js';
-import { skip } from '../../src/service/derived/projection-changes.js';
+import { skip } from '../../src/service/projections/projection-changes.js';
 import { jobs, TestGroup } from '../stream/consumers/test-group.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { LIMITS, logIndex, unrestricted, VERSION_4, VERSION_5 } from '../../src/base/index.js';
 import { changedProjections, decodeProjectionChange, type Projection } from '../../src/machine/stream/index.js';
 import { type Feature, versionHas } from '../../src/operations/index.js';
-import { ProjectionLeases } from '../../src/service/derived/projection-leases.js';
-import { Projections } from '../../src/stream/projections.js';
+import { ProjectionLeases } from '../../src/service/projections/projection-leases.js';
+import { Projections } from '../../src/stream/projections/projections.js';
 
 const HOUR_MS = 3_600_000;
 

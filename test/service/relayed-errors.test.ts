@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import type { InboundRelay } from '../../src/peer/index.js';
-import { relayedMember } from '../../src/service/groups/group-member.js';
+import { relayedMember } from '../../src/service/consumers/group-member.js';
 import type { ProduceAnswer } from '../../src/service/produce/produce-messages.js';
 import { RelayedProducer, relayedProducer } from '../../src/service/routing/relayed-sessions.js';
 import { withLeader } from '../../src/service/streams/streams.js';

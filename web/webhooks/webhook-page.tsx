@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import type { Named, Webhook } from '../api/types.js';
-import { JobsCard } from '../groups/jobs-card.js';
-import { ParkedCard } from '../groups/parked-card.js';
-import { orderOf, ProgressStats } from '../groups/progress.js';
+import { JobsCard } from '../consumers/jobs-card.js';
+import { ParkedCard } from '../consumers/parked-card.js';
+import { orderOf, ProgressStats } from '../consumers/progress.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate } from '../state/route.js';
 import { FilterSummary } from '../streams/filter.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Webhook } from '../api/types.js';
-import { FailingStatus, ParkedStatus } from '../groups/progress.js';
+import { FailingStatus, ParkedStatus } from '../consumers/progress.js';
 import { Status } from '../ui/layout.js';
 
 export function WebhookStatus({ webhook }: { webhook: Webhook }): VNode {

@@ -2,7 +2,7 @@ import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
-import type { Delivery } from '../groups/delivery.js';
+import type { Delivery } from '../consumers/delivery.js';
 import type { Metadata } from '../metadata.js';
 import { CONDITION_TERMS } from '../produce/append-options.js';
 import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { SharedAggregateState } from '../aggregates/shared-state.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
-import type { RunningWorkers } from '../groups/running-workers.js';
+import type { RunningWorkers } from '../consumers/running-workers.js';
 import type { TagReads } from '../read/tag-reads.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';

@@ -1,8 +1,8 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import type { GroupInfo } from '../groups/group-info.js';
-import type { GroupOptions } from '../groups/group-options.js';
+import type { GroupInfo } from '../consumers/group-info.js';
+import type { GroupOptions } from '../consumers/group-options.js';
 import type { EventCatalog } from '../typed/event-catalog.js';
 import type { TagCheck } from '../typed/event-form.js';
 import { warnOnce } from '../warnings.js';

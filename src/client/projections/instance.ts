@@ -8,7 +8,7 @@ import { callWithRetry } from '../connection/call-with-retry.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { clientClosed } from '../connection/retry-state.js';
 import { abortable, onAbort, pause } from '../connection/signals.js';
-import { orderRulesOf } from '../groups/group-options.js';
+import { orderRulesOf } from '../consumers/group-options.js';
 import type { Event } from '../read/event.js';
 import { outsideTrace } from '../tracing/process-span.js';
 import { warn, warnOnce } from '../warnings.js';

@@ -4,7 +4,7 @@ import { checkText, wordOf } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
-import { checkMissedOptions } from '../groups/group-options.js';
+import { checkMissedOptions } from '../consumers/group-options.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';

@@ -1,7 +1,7 @@
 import type { ChannelInfo } from '../channel.js';
 import type { CallOptions } from '../connection/signals.js';
+import type { GroupInfo } from '../consumers/group-info.js';
 import type { ErasedRanges, Erasure } from '../erasure.js';
-import type { GroupInfo } from '../groups/group-info.js';
 import type { ImportInfo } from '../imports/import-types.js';
 import type { PageOptions } from '../list-page.js';
 import type { RecordedDefinition } from '../migration/recorded-definitions.js';

@@ -2,10 +2,10 @@ import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from
 import type { ScheduleKey } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command, Decision } from '../state-machine.js';
-import type { GroupProgress } from './group-records.js';
-import { hasNames } from './namespace-cursors.js';
-import type { RecurringErasure } from './recurring.js';
-import { purgedReport } from './webhooks.js';
+import type { GroupProgress } from './consumers/group-records.js';
+import { hasNames } from './consumers/namespace-cursors.js';
+import { purgedReport } from './consumers/webhooks.js';
+import type { RecurringErasure } from './schedule/recurring.js';
 
 /** The content of an `erasure` record. It must never hold the selector, which often contains personal data. */
 export interface ErasurePart {

@@ -14,14 +14,14 @@ import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { isPurgedSnapshot } from './aggregate-snapshots.js';
 import { decodeChannelChange, type StoredFilter } from './channels.js';
-import { decodeGroupChange, decodeProgress } from './group-records.js';
-import type { GroupSettings } from './group-state.js';
+import { decodeGroupChange, decodeProgress } from './consumers/group-records.js';
+import type { GroupSettings } from './consumers/group-state.js';
+import { hasHashes } from './consumers/namespace-cursors.js';
+import type { Webhook } from './consumers/webhooks.js';
 import { importStepsIn } from './imports.js';
 import { marksLegacyRange } from './legacy/index.js';
-import { hasHashes } from './namespace-cursors.js';
-import { decodeProjectionChange, isReplaying, isTracked } from './projections.js';
+import { decodeProjectionChange, isReplaying, isTracked } from './projections/projections.js';
 import type { StreamMachine } from './stream-machine.js';
-import type { Webhook } from './webhooks.js';
 
 /*
  * Backups and restores use these functions to keep data away from releases that would reject or misread it. When a

@@ -31,16 +31,17 @@ import {
   plainSettings,
   type StreamSettings,
 } from './commands.js';
-import { ConsumerGroups } from './consumer-groups.js';
+import { ConsumerGroups } from './consumers/consumer-groups.js';
+import { decodeGroupChange, decodeProgress, type GroupProgress } from './consumers/group-records.js';
+import type { ConsumerGroup } from './consumers/group-state.js';
 import { type Definition, decodeDefinitions, mergedDefinitions } from './definitions.js';
 import { decodeErasure } from './erasures.js';
-import { decodeGroupChange, decodeProgress, type GroupProgress } from './group-records.js';
-import type { ConsumerGroup } from './group-state.js';
 import { importsAfter, type NamedImport } from './imports.js';
 import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
-import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
+import { changedProjections, decodeProjectionChange, type Projection } from './projections/projections.js';
+import { decodedProjection, encodedProjection, withSharedCheckpoint } from './projections/shared-checkpoints.js';
 import { RecentKeys } from './recent-keys.js';
 import {
   type RecurringState,
@@ -49,9 +50,13 @@ import {
   recurringAfterRuns,
   recurringAfterValidation,
   withoutRecurringEvents,
-} from './recurring.js';
-import { type ScheduleState, scheduleAfter, scheduleAfterErasure, scheduleAfterRetention } from './schedule.js';
-import { decodedProjection, encodedProjection, withSharedCheckpoint } from './shared-checkpoints.js';
+} from './schedule/recurring.js';
+import {
+  type ScheduleState,
+  scheduleAfter,
+  scheduleAfterErasure,
+  scheduleAfterRetention,
+} from './schedule/schedule.js';
 import {
   EMPTY_LEDGER,
   ledgerAfterDiscard,

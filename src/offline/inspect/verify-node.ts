@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { type ActorId, FlotillaError } from '../../base/index.js';
 import { missingGroups } from '../../cluster/index.js';
-import { needsMigration } from '../../migrate/index.js';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -25,6 +24,7 @@ import {
   Tombstones,
 } from '../../storage/log/index.js';
 import { findIndexFault } from '../../stream/event-index/index.js';
+import { needsMigration } from '../../upgrade/index.js';
 import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
 import { contentOf, type GroupView, viewGroup } from './group-view.js';
 import {

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
-import { needsMigration } from '../../migrate/index.js';
 import { readKnownMembers, readPlan } from '../../storage/directory/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.js';
+import { needsMigration } from '../../upgrade/index.js';
 import { withLockedNode } from '../locked-node.js';
 import type { NewCluster, StoppedFolder } from '../new-cluster-membership.js';
 import { type Inventory, type InventoryStream, takeInventory } from './rebuild/inventory.js';

@@ -1,8 +1,8 @@
 import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
-import type { RecurringUseCases } from '../groups/recurring.js';
-import type { AccountWebhook, WebhookUseCases } from '../groups/webhooks.js';
+import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
+import type { RecurringUseCases } from '../schedule/recurring.js';
 import { type AccountRef, accountOf, currentRef } from './account-ref.js';
 import { uncounted } from './authorize.js';
 

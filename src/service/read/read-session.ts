@@ -2,7 +2,7 @@ import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
-import type { SnapshotAccess } from '../derived/snapshot-access.js';
+import type { SnapshotAccess } from '../aggregates/snapshot-access.js';
 import { startsDespite, startWaitMs, waitsOnceStarted } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {

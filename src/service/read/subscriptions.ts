@@ -1,6 +1,6 @@
 import type { Caller } from '../../base/index.js';
-import type { MemberStream } from '../groups/group-member.js';
-import type { JoinRequest } from '../groups/member-messages.js';
+import type { MemberStream } from '../consumers/group-member.js';
+import type { JoinRequest } from '../consumers/member-messages.js';
 import type { StreamingCall } from '../routing/dispatcher.js';
 import type { ReadPart, ReadRequest } from './read-request.js';
 

@@ -4,10 +4,10 @@ import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
+import { snapshotAccess } from '../aggregates/snapshot-access.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
-import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
   type AppendAdmission,
   arrivedBatch,

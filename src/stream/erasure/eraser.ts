@@ -13,7 +13,7 @@ import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs }
 import type { Consumers } from '../consumers/consumers.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../event-lookup.js';
-import type { RecurringSchedules } from '../recurring/recurring-schedules.js';
+import type { RecurringSchedules } from '../schedule/recurring-schedules.js';
 import type { Scheduler } from '../schedule/scheduler.js';
 import type { ErasureObserver, StreamGroup, StreamOptions } from '../stream-group.js';
 import { addKeysOf, type ErasedKeys } from './erased-keys.js';

@@ -7,7 +7,7 @@ import { open } from '../../../src/node/index.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { versionActive } from '../migrate/releases.js';
+import { versionActive } from '../upgrade/releases.js';
 import { releaseBuild } from './release-build.js';
 
 const pay = (client: FlotillaClient, key: string) =>

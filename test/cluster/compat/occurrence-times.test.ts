@@ -5,7 +5,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { start, versionActive } from '../migrate/releases.js';
+import { start, versionActive } from '../upgrade/releases.js';
 import { releasedClient } from './release-build.js';
 import { toArray } from './to-array.js';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { killAll, start } from '../migrate/releases.js';
+import { killAll, start } from '../upgrade/releases.js';
 
 const password = 'long enough';
 const permissions = [{ actions: ['consume'], groups: ['books'] }] as const;

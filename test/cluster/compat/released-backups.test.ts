@@ -14,7 +14,7 @@ import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
-import { versionActive } from '../migrate/releases.js';
+import { versionActive } from '../upgrade/releases.js';
 import { releaseBuild, releasedClient } from './release-build.js';
 import { toArray } from './to-array.js';
 

@@ -8,7 +8,7 @@ import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { start as run } from '../../features/derived/fixture.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { start, versionActive } from '../migrate/releases.js';
+import { start, versionActive } from '../upgrade/releases.js';
 import { releasedClient } from './release-build.js';
 import { toArray } from './to-array.js';
 

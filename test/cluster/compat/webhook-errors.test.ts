@@ -10,7 +10,7 @@ import { assertGone, assertStored, mentions, Person, populate } from '../../feat
 import { Receiver } from '../../support/clients/receiver.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { versionActive } from '../migrate/releases.js';
+import { versionActive } from '../upgrade/releases.js';
 import { releaseBuild } from './release-build.js';
 
 test(

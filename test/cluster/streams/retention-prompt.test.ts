@@ -9,7 +9,7 @@ import {
   flotilla,
   QUICK_COMMAND,
 } from '../../support/processes/command-process.js';
-import { start } from '../migrate/releases.js';
+import { start } from '../upgrade/releases.js';
 
 const EVENTS = Array.from({ length: 10 }, () => ({ namespace: '/a' }));
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { present, type Random, seededRandom } from '../../../src/base/index.js';
-import type { Job } from '../../../src/client/groups/job.js';
+import type { Job } from '../../../src/client/consumers/job.js';
 import type { ConsumerGroup, Delivery } from '../../../src/client/index.js';
 import { FIRST_ACTOR, GAP } from '../../support/ids.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';

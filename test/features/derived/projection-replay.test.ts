@@ -6,7 +6,7 @@ import { callWithRetry } from '../../../src/client/connection/call-with-retry.js
 import { defineEvents, type Projection } from '../../../src/client/index.js';
 import { PROJECTION } from '../../../src/client/projections/projection-info.js';
 import { formatEventId } from '../../../src/event/index.js';
-import { Projections } from '../../../src/stream/projections.js';
+import { Projections } from '../../../src/stream/projections/projections.js';
 import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { setUp } from '../consume/release-fixture.js';

@@ -6,7 +6,7 @@ import { backUp, eraseInBackup, restoreInto, salvageStream } from '../../../src/
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { releasedClient } from '../../cluster/compat/release-build.js';
 import { toArray } from '../../cluster/compat/to-array.js';
-import { versionActive } from '../../cluster/migrate/releases.js';
+import { versionActive } from '../../cluster/upgrade/releases.js';
 import { flipNear } from '../../offline/rescue-fixture.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';

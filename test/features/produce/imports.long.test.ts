@@ -14,7 +14,7 @@ import { Stream } from '../../../src/stream/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { releasedClient } from '../../cluster/compat/release-build.js';
 import { toArray } from '../../cluster/compat/to-array.js';
-import { versionActive } from '../../cluster/migrate/releases.js';
+import { versionActive } from '../../cluster/upgrade/releases.js';
 import { FIRST_ACTOR, idAt } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';

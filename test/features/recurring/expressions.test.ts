@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cron } from 'croner';
-import { RecurringSchedules } from '../../../src/stream/recurring/recurring-schedules.js';
+import { RecurringSchedules } from '../../../src/stream/schedule/recurring-schedules.js';
 import { startTestCluster, textsOf } from '../../support/in-memory.js';
 import { captureWarnings } from '../../support/warnings.js';
 

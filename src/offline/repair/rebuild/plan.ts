@@ -1,7 +1,6 @@
 import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId } from '../../../base/index.js';
 import { type ExportedErasure, listedCounters } from '../../../machine/stream/index.js';
-import { requireKnownFormats } from '../../../migrate/index.js';
 import {
   groupEntriesAmong,
   groupsPathOf,
@@ -18,6 +17,7 @@ import { type Disk, NEWEST_GUARD_FORMAT, TwoSlotFile } from '../../../storage/di
 import { nodeDisk } from '../../../storage/level/index.js';
 import { type Marker, markerPath, segmentsPath } from '../../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../../storage/segment/index.js';
+import { requireKnownFormats } from '../../../upgrade/index.js';
 import { sha256Hex } from '../../../wire/index.js';
 import type { StoppedNodeAddress } from '../../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.js';

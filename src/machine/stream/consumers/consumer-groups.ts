@@ -1,0 +1,399 @@
+import { type Counter, LIMITS, present } from '../../../base/index.js';
+import type { Sha256 } from '../../state-machine.js';
+import type { FilterOrigin } from '../channels.js';
+import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
+import {
+  ALL_COUNTERS,
+  type CounterTree,
+  entriesOf,
+  type RangeTree,
+  rangeAt,
+  treeOf,
+  withEntry,
+  withoutEntries,
+  withRange,
+} from './counter-tree.js';
+import {
+  compacted,
+  type LedgerSpan,
+  retainedFrom,
+  withEntries,
+  withLedger,
+  withMissedDropped,
+  withSettled,
+} from './filter-ledger.js';
+import type { GroupChange, GroupProgress, LedgerChange, Unparking } from './group-records.js';
+import {
+  type ConsumerGroup,
+  type FailedEvent,
+  type GroupSettings,
+  groupKey,
+  isWebhook,
+  rateLimitOf,
+  settledThrough,
+  type WebhookGroup,
+} from './group-state.js';
+import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
+import { usageAfter } from './rate-usage.js';
+import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.js';
+
+/** A consumer group with its long lists as trees, so that a progress update need not copy them. */
+interface StoredGroup extends Omit<ConsumerGroup, 'settled' | 'failed'> {
+  readonly settled: RangeTree;
+  readonly failed: CounterTree<FailedEvent>;
+}
+
+/** The replicated state of all consumer groups of a stream. */
+export class ConsumerGroups {
+  private readonly groups: Map<string, StoredGroup>;
+  /** A cache, which is not part of the state. */
+  readonly #views = new WeakMap<StoredGroup, ConsumerGroup>();
+  /**
+   * By key, the counter up to which failed events may be obsolete because of other records than progress. The next
+   * progress update removes them. Without an entry, it checks all failed events.
+   */
+  private readonly uncheckedThrough = new Map<string, number>();
+  /** The keys of the consumer groups that are webhooks. */
+  private readonly webhookKeys: Set<string>;
+  /** The latest generation assigned. It is shared, so a recreated consumer group never repeats a generation. */
+  private generation: number;
+
+  constructor(groups: readonly ConsumerGroup[] = [], generation = 0) {
+    this.groups = new Map(
+      groups.map((group) => [
+        groupKey(group.name),
+        { ...group, settled: treeOf(group.settled), failed: treeOf(group.failed) },
+      ]),
+    );
+    this.webhookKeys = new Set(groups.filter(({ webhook }) => webhook).map(({ name }) => groupKey(name)));
+    this.generation = generation;
+  }
+
+  get isUntouched(): boolean {
+    return this.generation === 0;
+  }
+
+  get(name: string): ConsumerGroup | undefined {
+    const group = this.groups.get(groupKey(name));
+    return group && this.viewOf(group);
+  }
+
+  get size(): number {
+    return this.groups.size;
+  }
+
+  /** Returns all consumer groups, sorted by name. */
+  all(): ConsumerGroup[] {
+    return [...this.groups.entries()]
+      .sort(([left], [right]) => (left < right ? -1 : 1))
+      .map(([, group]) => this.viewOf(group));
+  }
+
+  /** Called often, so it avoids scanning all consumer groups. */
+  webhooks(): WebhookGroup[] {
+    const found: WebhookGroup[] = [];
+    for (const key of this.webhookKeys) {
+      const group = this.get(key);
+      if (group !== undefined && isWebhook(group)) found.push(group);
+    }
+    return found;
+  }
+
+  /** The state to serialize, without webhook attempts. See {@link attempts}. */
+  encoded(): { readonly generation: number; readonly all: readonly ConsumerGroup[] } {
+    return { generation: this.generation, all: this.all().map(({ attempts: _, ...group }) => group) };
+  }
+
+  /** The recent attempts of each webhook, sorted by webhook name. */
+  attempts(): (readonly WebhookAttempt[])[] {
+    return this.all().flatMap((group) => (isWebhook(group) ? [group.attempts ?? []] : []));
+  }
+
+  /** Applies a `group` record. `nextCounter` is the counter of the first event after it. */
+  change(change: GroupChange, nextCounter: Counter, sha256?: Sha256): void {
+    const key = groupKey(change.name);
+    const group = this.groups.get(key);
+    this.uncheckedThrough.delete(key);
+    if (change.action === 'create') {
+      if (group !== undefined || this.groups.size >= LIMITS.consumerGroups) return;
+      const { name, settings, position, webhook, limitedTo, grows, start, known } = change;
+      if (webhook !== undefined) {
+        if (this.webhookKeys.size >= LIMITS.webhooks) return;
+        this.webhookKeys.add(key);
+      }
+      // Exclude the copies that an earlier consumer group with this name parked.
+      const unparked: CounterRange[] = nextCounter === 1 ? [] : [[1, nextCounter - 1]];
+      this.groups.set(key, {
+        name,
+        settings,
+        ...this.newGenerationAt(position),
+        ...ZERO_TOTALS,
+        unparked,
+        ...(webhook && { webhook, attempts: [] }),
+        ...(limitedTo && { limitedTo }),
+        ...(grows !== undefined && { grows }),
+        ...(start && { start }),
+        ...(known && { known }),
+      });
+    } else if (group === undefined) {
+      // Another client deleted the consumer group in the meantime.
+    } else if (change.action === 'set' && change.expiring !== undefined) {
+      const added = change.expiring.filter((copy) => isIn(group.replays, copy));
+      const all = [...new Set(added.concat(group.expiring ?? []))].sort((left, right) => left - right);
+      this.groups.set(key, withExpiring(group, all));
+    } else if (change.action === 'set') {
+      const { ledger, known, isPaused } = change;
+      const moved =
+        ledger?.generation === group.generation
+          ? afterLedgerChange(group, ledger, present(sha256, 'a ledger needs a hash function'))
+          : group;
+      const next = { ...withPause(withOrigin(moved, change), isPaused), ...changed(group, change) };
+      this.groups.set(key, withCompactLedger(known === undefined ? next : { ...next, known }));
+    } else if (change.action === 'reset') {
+      const { start: _, ledger: __, ...kept } = withExpiring(withCursors(group, []), []);
+      const { position, start } = change;
+      this.groups.set(key, { ...kept, ...this.newGenerationAt(position), ...(start && { start }) });
+    } else {
+      this.groups.delete(key);
+      this.webhookKeys.delete(key);
+    }
+  }
+
+  /** Applies a progress update. Progress from another generation is ignored. */
+  progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress, sha256: Sha256): void {
+    const key = groupKey(name);
+    const group = this.groups.get(key);
+    if (group === undefined || group.generation !== generation) return;
+    const ranges = progress.settled.reduce(withRange, group.settled);
+    const passed = Math.max(group.position, position);
+    const reached = rangeAt(ranges, passed + 1)?.[1] ?? passed;
+    const moved =
+      progress.deferred === undefined
+        ? group
+        : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
+    const { detached, skippedMs, countedBefore, rateUsage } = progress;
+    const next = {
+      ...(detached === undefined ? moved : withLedger(moved, withSettled(group.ledger, detached))),
+      position: reached,
+      settled: withoutEntries(ranges, [0, reached]),
+      acknowledged: group.acknowledged + progress.acknowledged,
+      ...parkedAfter(group, progress),
+      redelivered: group.redelivered + progress.failed.length - (progress.postponed ?? 0),
+      skipped: group.skipped + progress.skipped,
+      ...afterAttempts(group, reports),
+    };
+    if (skippedMs !== undefined) next.skippedMs = skippedMs;
+    if (countedBefore !== undefined) next.countedBefore = countedBefore;
+    if (rateUsage !== undefined)
+      next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
+    next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
+    this.uncheckedThrough.set(key, 0);
+    this.groups.set(key, withCompactLedger(withoutEndedReplays(next, progress)));
+  }
+
+  /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
+  purge(sha256: Sha256, keepsErrors = true): boolean {
+    let isChanged = false;
+    for (const [key, group] of this.groups) {
+      const purged = withoutEventContent(group, sha256, keepsErrors);
+      this.groups.set(key, purged);
+      isChanged ||= purged !== group;
+    }
+    return isChanged;
+  }
+
+  /** Drops the ledger entries and the ranges of parked copies that lie before the new start of the stream. */
+  beginAt(firstCounter: Counter): void {
+    const before: CounterRange[] = [[0, firstCounter - 1]];
+    for (const [key, stored] of this.groups) {
+      const group = withLedger(stored, stored.ledger && retainedFrom(stored.ledger, firstCounter));
+      this.groups.set(key, group);
+      if (group.unparked.length === 0 && group.replays.length === 0) continue;
+      const unchecked = this.uncheckedThrough.get(key);
+      if (unchecked !== undefined) this.uncheckedThrough.set(key, Math.max(unchecked, firstCounter - 1));
+      const replays = without(group.replays, before);
+      const replaying = replays.length === 0 ? 0 : group.replaying;
+      this.groups.set(key, { ...group, unparked: without(group.unparked, before), replays, replaying });
+    }
+  }
+
+  private newGenerationAt(position: number): NewGeneration {
+    return {
+      generation: ++this.generation,
+      position,
+      settled: undefined,
+      failed: undefined,
+      replays: [],
+      replaying: 0,
+    };
+  }
+
+  private viewOf(group: StoredGroup): ConsumerGroup {
+    let view = this.#views.get(group);
+    if (view === undefined) {
+      view = withLazyLists(group);
+      this.#views.set(group, view);
+    }
+    return view;
+  }
+}
+
+/** Builds each list when it is first read. Code that runs for every job must not read them or spread the result. */
+function withLazyLists(group: StoredGroup): ConsumerGroup {
+  let settled: readonly CounterRange[] | undefined;
+  let failed: readonly FailedEvent[] | undefined;
+  return {
+    ...group,
+    get settled(): readonly CounterRange[] {
+      settled ??= entriesOf(group.settled);
+      return settled;
+    },
+    get failed(): readonly FailedEvent[] {
+      failed ??= entriesOf(group.failed);
+      return failed;
+    },
+  };
+}
+
+/**
+ * A failed event is kept while it is unsettled, being replayed, or at the cursor of a deferred key. This checks only
+ * the events for which one of those may have changed.
+ */
+function failedAfter(
+  before: StoredGroup,
+  { position, settled, replays, deferred }: StoredGroup,
+  progress: Pick<GroupProgress, 'settled' | 'failed' | 'replayed' | 'detached'>,
+  uncheckedThrough = ALL_COUNTERS[1],
+): CounterTree<FailedEvent> {
+  let { failed } = before;
+  for (const event of progress.failed) failed = withEntry(failed, event);
+  for (const range of progress.detached ?? []) failed = withoutEntries(failed, range);
+  if (failed === undefined) return undefined;
+  let cursors: ReadonlySet<number> | undefined;
+  const isCursor = (counter: number): boolean => {
+    cursors ??= new Set(deferred?.map(([, next]) => next));
+    return cursors.has(counter);
+  };
+  const affected: CounterRange[] = [
+    [0, uncheckedThrough],
+    [before.position + 1, position],
+    ...progress.settled,
+    ...(progress.replayed ?? []),
+  ];
+  for (const [counter] of progress.failed) affected.push([counter, counter]);
+  if (deferred !== before.deferred)
+    for (const [, next] of before.deferred ?? []) if (!isCursor(next)) affected.push([next, next]);
+  for (const range of affected) {
+    // Retention can settle a great many at once, so neighbours are removed together.
+    let first: number | undefined;
+    for (const [counter] of entriesOf<FailedEvent>(failed, range)) {
+      const isSettled = counter <= position || rangeAt(settled, counter) !== undefined;
+      if (isSettled && !isIn(replays, counter) && !isCursor(counter)) first ??= counter;
+      else if (first !== undefined) [failed, first] = [withoutEntries(failed, [first, counter - 1]), undefined];
+    }
+    if (first !== undefined) failed = withoutEntries(failed, [first, range[1]]);
+  }
+  return failed;
+}
+
+function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha256): StoredGroup {
+  const { keep, missed, rewindTo } = change;
+  if (missed === 'drop') return withLedger(group, withMissedDropped(group.ledger));
+  const { position, settled, deferred, settings } = group;
+  const keys = deferred && { cursors: hashedCursors(deferred, sha256), orderBy: settings.orderBy ?? [] };
+  const kept: LedgerSpan | undefined = keep && {
+    outcome: 'settled',
+    patterns: keep,
+    ranges: [[0, position], ...entriesOf(settled)],
+    ...keys,
+  };
+  const next = withLedger(
+    group,
+    withEntries(
+      group.ledger,
+      [kept, missed].flatMap((entry) => entry ?? []),
+    ),
+  );
+  if (rewindTo === undefined) return next;
+  return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
+}
+
+function withCompactLedger(group: StoredGroup): StoredGroup {
+  const { ledger, settings } = group;
+  if (ledger?.until === undefined) return group;
+  return withLedger(group, compacted(ledger, settings.filter, settledThrough(group)));
+}
+
+/** Applies a `set` change. Resuming a webhook resets the attempts of the event that paused it. */
+function changed(
+  group: StoredGroup,
+  { settings = group.settings, webhook }: Extract<GroupChange, { readonly action: 'set' }>,
+): Partial<StoredGroup> {
+  if (group.webhook === undefined || webhook === undefined) return { settings };
+  return {
+    settings,
+    webhook: { ...group.webhook, ...webhook },
+    ...(webhook.pausedFor === '' && { failed: undefined }),
+  };
+}
+
+/**
+ * Removes the fields that can reveal event content. For example, a webhook's target may have quoted an event in its
+ * response.
+ */
+function withoutEventContent(group: StoredGroup, sha256: Sha256, keepsErrors: boolean): StoredGroup {
+  const { webhook, attempts = [], deferred = [] } = group;
+  const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred, sha256) } : group;
+  if (webhook === undefined) return hashed;
+  const pausedFor = keepsErrors ? webhook.pausedFor : withoutLastError(webhook.pausedFor);
+  const purged = attempts.map((attempt) => withoutResponse(attempt, keepsErrors));
+  if (pausedFor === webhook.pausedFor && purged.every((attempt, at) => attempt === attempts[at])) return hashed;
+  return { ...hashed, webhook: { ...webhook, pausedFor }, attempts: purged };
+}
+
+function withPause({ isPaused: before, ...group }: StoredGroup, isPaused = before): StoredGroup {
+  return isPaused === true ? { ...group, isPaused } : group;
+}
+
+function withCursors({ deferred: _, ...group }: StoredGroup, deferred: readonly NamespaceCursor[]): StoredGroup {
+  return deferred.length === 0 ? group : { ...group, deferred };
+}
+
+function withExpiring({ expiring: _, ...group }: StoredGroup, expiring: readonly number[]): StoredGroup {
+  return expiring.length === 0 ? group : { ...group, expiring };
+}
+
+function withoutEndedReplays(group: StoredGroup, progress: Pick<GroupProgress, 'replayed' | 'expired'>): StoredGroup {
+  if (group.expiring === undefined) return group;
+  const [settled, counted] = [mergeRanges(progress.replayed ?? []), new Set(progress.expired)];
+  const left = group.expiring.filter((copy) => !isIn(settled, copy) && !counted.has(copy));
+  return withExpiring(group, left);
+}
+
+type NewGeneration = Pick<StoredGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
+
+function parkedAfter(
+  group: StoredGroup,
+  { parked, unparking = NO_UNPARKING, replayed = [] }: Pick<GroupProgress, 'parked' | 'unparking' | 'replayed'>,
+): Pick<StoredGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
+  const { copies, count, lost, isReplay } = unparking;
+  // Replayed events can be settled in any order.
+  const replays = without(isReplay ? mergeRanges([...group.replays, ...copies]) : group.replays, mergeRanges(replayed));
+  return {
+    parked: group.parked + parked - count - lost,
+    unparked: copies.length === 0 ? group.unparked : mergeRanges([...group.unparked, ...copies]),
+    replays,
+    // Retention may have removed some copies, so reset the count once no range is left.
+    replaying: replays.length === 0 ? 0 : group.replaying + (isReplay ? count : 0) - replayed.length,
+  };
+}
+
+const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };
+
+const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
+
+function withOrigin(group: StoredGroup, change: FilterOrigin & { readonly settings?: GroupSettings }): StoredGroup {
+  if (change.settings === undefined) return group;
+  const { limitedTo: _, ...unlimited } = group;
+  return change.limitedTo === undefined ? unlimited : { limitedTo: change.limitedTo, ...unlimited };
+}

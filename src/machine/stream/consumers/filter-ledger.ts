@@ -1,0 +1,113 @@
+import { LIMITS } from '../../../base/index.js';
+import { type NamespacePatterns, type OrderRule, patternsWithout } from '../../../event/index.js';
+import type { StoredFilter } from '../channels.js';
+import { type CounterRange, mergeRanges } from './counter-ranges.js';
+import type { NamespaceCursor } from './namespace-cursors.js';
+
+/**
+ * Records what happened to events under earlier filters and orders, which a position cannot express. An event starts
+ * as open, and the entries apply to it in order. Only open events are delivered. Requires cluster version 6.
+ */
+export interface FilterLedger {
+  readonly entries: readonly LedgerEntry[];
+  /** The last counter that an entry covers, until the position has passed it and the entries were compacted. */
+  readonly until?: number;
+}
+
+/** `reopen` makes the events that are missed at that point open again. */
+export type LedgerEntry = LedgerSpan | 'reopen';
+
+/** Gives an outcome to the open events in some ranges. */
+export interface LedgerSpan {
+  readonly outcome: 'settled' | 'missed';
+  readonly ranges: readonly CounterRange[];
+  /** Absent for single events that were in flight during a change. They are settled even if they count as missed. */
+  readonly patterns?: NamespacePatterns;
+  readonly except?: NamespacePatterns;
+  /** Hashed keys under `orderBy`, whose events are left out from their cursors on. */
+  readonly cursors?: readonly NamespaceCursor[];
+  readonly orderBy?: readonly OrderRule[];
+}
+
+/** What the typed workers of a consumer group or projection have defined. Requires cluster version 6. */
+export interface KnownDefinitions {
+  /** The stream's last counter when the first of them started. */
+  readonly since: number;
+  /** Checksums of their templates, and of each template's order. Oldest first. */
+  readonly checksums: readonly number[];
+}
+
+function spansOf(entries: readonly LedgerEntry[]): LedgerSpan[] {
+  return entries.filter((entry) => entry !== 'reopen');
+}
+
+/** The last counter that any of the entries covers, or 0. */
+export function endOfEntries(entries: readonly LedgerEntry[] = []): number {
+  return Math.max(0, ...spansOf(entries).map(({ ranges }) => ranges.at(-1)?.[1] ?? 0));
+}
+
+/** The spans of missed events that have been neither replayed nor dropped. */
+export function missedSpansOf({ entries }: FilterLedger = { entries: [] }): LedgerSpan[] {
+  return spansOf(entries.slice(entries.lastIndexOf('reopen') + 1)).filter(({ outcome }) => outcome === 'missed');
+}
+
+export function isLedgerFull({ entries }: FilterLedger = { entries: [] }): boolean {
+  return entries.length >= LIMITS.ledgerEntries || JSON.stringify(entries).length >= LIMITS.ledgerBytes;
+}
+
+export function withEntries(ledger: FilterLedger | undefined, added: readonly LedgerEntry[]): FilterLedger {
+  const entries = [...(ledger?.entries ?? []), ...added];
+  return { entries, until: endOfEntries(entries) };
+}
+
+export function withSettled(ledger: FilterLedger | undefined, ranges: readonly CounterRange[]): FilterLedger {
+  const entries = ledger?.entries ?? [];
+  const last = entries.at(-1);
+  const joined = last !== 'reopen' && last?.patterns === undefined ? last : undefined;
+  const span = { outcome: 'settled', ranges: mergeRanges([...(joined?.ranges ?? []), ...ranges]) } as const;
+  return withEntries({ entries: joined === undefined ? entries : entries.slice(0, -1) }, [span]);
+}
+
+export function withMissedDropped(ledger: FilterLedger | undefined): FilterLedger {
+  const missed = missedSpansOf(ledger);
+  const dropped = (entry: LedgerEntry): LedgerEntry =>
+    entry !== 'reopen' && missed.includes(entry) ? { ...entry, outcome: 'settled' } : entry;
+  return withEntries(undefined, ledger?.entries.map(dropped) ?? []);
+}
+
+/**
+ * Removes the patterns of `filter` once `position`, up to which no event is unsettled, has passed all entries. The
+ * position then stands for them. The entries that determine the missed events are kept whole.
+ */
+export function compacted(ledger: FilterLedger, filter: StoredFilter, position: number): FilterLedger | undefined {
+  const { entries, until } = ledger;
+  if (until === undefined || position < until) return ledger;
+  const lastMissed = missedSpansOf(ledger).at(-1);
+  let kept = lastMissed === undefined ? [] : entries.slice(0, entries.indexOf(lastMissed) + 1);
+  for (const entry of entries.slice(kept.length)) {
+    if (entry === 'reopen') {
+      if (missedSpansOf({ entries: kept }).length > 0) kept.push(entry);
+    } else if (entry.patterns === undefined) kept = [...withSettled({ entries: kept }, entry.ranges).entries];
+    else {
+      const patterns = patternsWithout(entry.patterns, filter);
+      if (patterns !== undefined) kept.push({ ...entry, patterns });
+    }
+  }
+  return spansOf(kept).some(({ patterns }) => patterns !== undefined) ? { entries: kept } : undefined;
+}
+
+/** Removes the leading entries whose events retention has removed. */
+export function retainedFrom(ledger: FilterLedger, firstCounter: number): FilterLedger | undefined {
+  const first = ledger.entries.findIndex((entry) => endOfEntries([entry]) >= firstCounter);
+  if (first === -1) return undefined;
+  return first === 0 ? ledger : { ...ledger, entries: ledger.entries.slice(first) };
+}
+
+export function withLedger<Owner extends { readonly ledger?: FilterLedger }>(
+  owner: Owner,
+  ledger: FilterLedger | undefined,
+): Owner {
+  if (ledger === owner.ledger) return owner;
+  const { ledger: _, ...rest } = owner;
+  return (ledger === undefined ? rest : { ledger, ...rest }) as Owner;
+}

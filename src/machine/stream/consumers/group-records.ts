@@ -1,0 +1,137 @@
+import type { NamespacePatterns } from '../../../event/index.js';
+import { decodeContent, encodeContent, unknownContent } from '../../content.js';
+import type { SharedCheckpoint } from '../projections/projections.js';
+import type { CounterRange } from './counter-ranges.js';
+import type { KnownDefinitions, LedgerSpan } from './filter-ledger.js';
+import type { FailedEvent, GroupSettings } from './group-state.js';
+import type { NamespaceCursor } from './namespace-cursors.js';
+import type { RateUsage } from './rate-usage.js';
+import type { AttemptReport, Webhook } from './webhooks.js';
+
+/** Replays or drops parked events. */
+export interface Unparking {
+  /** Counter ranges that cover the copies of these events and no other parked copies. */
+  readonly copies: readonly CounterRange[];
+  readonly count: number;
+  /** The number of other parked events whose copies retention has removed. */
+  readonly lost: number;
+  /** Whether the events are redelivered rather than dropped. */
+  readonly isReplay: boolean;
+}
+
+/** The outcomes of deliveries since the previous progress update. */
+export interface GroupProgress {
+  readonly group: string;
+  readonly generation: number;
+  readonly position: number;
+  readonly settled: readonly CounterRange[];
+  readonly failed: readonly FailedEvent[];
+  readonly acknowledged: number;
+  readonly parked: number;
+  readonly skipped: number;
+  /** The counters of the parked copies whose replayed events are now settled. */
+  readonly replayed?: readonly CounterRange[];
+  /** @internal The counters of the replayed copies that `skipped` includes. */
+  readonly expired?: readonly number[];
+  /**
+   * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
+   * deletes the cursor if its counter is 0.
+   */
+  readonly deferred?: readonly NamespaceCursor[];
+  /** @internal Settled events that go to the ledger, because they were in flight when it changed. */
+  readonly detached?: readonly CounterRange[];
+  /** @internal The number of entries in `failed` that only postpone their events. */
+  readonly postponed?: number;
+  /** @internal */
+  readonly skippedMs?: number;
+  /** @internal */
+  readonly countedBefore?: number;
+  /** @internal */
+  readonly rateUsage?: RateUsage;
+  readonly unparking?: Unparking;
+  readonly reports?: readonly AttemptReport[];
+  /** @internal Replaces all other fields if `group` is empty. */
+  readonly projection?: SharedCheckpoint;
+}
+
+/** A change to a consumer group's ledger. It refers to the progress at the time when its record is applied. */
+export interface LedgerChange {
+  /** Records which events of these patterns are settled. */
+  readonly keep?: NamespacePatterns;
+  readonly missed?: LedgerSpan | 'reopen' | 'drop';
+  /** Discards the settled ranges and the cursors, and continues from this position or the first unsettled event. */
+  readonly rewindTo?: number;
+}
+
+/** The content of a `group` record. */
+export type GroupChange =
+  /** Creates a consumer group. Ignored if the name is taken. */
+  | {
+      readonly action: 'create';
+      readonly name: string;
+      readonly settings: GroupSettings;
+      readonly position: number;
+      readonly webhook?: Webhook;
+      readonly limitedTo?: readonly string[];
+      /** @internal */
+      readonly grows?: boolean;
+      /** @internal */
+      readonly start?: number;
+      /** @internal */
+      readonly known?: KnownDefinitions;
+    }
+  /** Updates a consumer group. Omitted fields are unchanged. */
+  | {
+      readonly action: 'set';
+      readonly name: string;
+      readonly settings?: GroupSettings;
+      /**
+       * Only applied together with `settings`. If `settings` is given and this field is absent, the stored value is
+       * removed.
+       */
+      readonly limitedTo?: readonly string[];
+      readonly webhook?: Partial<Webhook>;
+      readonly isPaused?: boolean;
+      /** @internal */
+      readonly known?: KnownDefinitions;
+      /** @internal Ignored unless the consumer group still has this generation. */
+      readonly ledger?: LedgerChange & { readonly generation: number };
+      /** @internal Adds to the state's field of this name, except for copies that are no longer being replayed. */
+      readonly expiring?: readonly number[];
+      /** @internal See {@link ERROR_ERASURE_MARK}. */
+      readonly erasesErrors?: true;
+    }
+  | {
+      readonly action: 'reset';
+      readonly name: string;
+      readonly position: number;
+      /** @internal */
+      readonly start?: number;
+    }
+  | { readonly action: 'delete'; readonly name: string };
+
+/**
+ * The erasures after this record also remove the errors of webhook attempts. Requires cluster version 7. It changes no
+ * consumer group, so the backup command of an earlier release skips it, whereas it would reject a new erasure field.
+ */
+export const ERROR_ERASURE_MARK: GroupChange = { action: 'set', name: '', erasesErrors: true };
+
+const ACTIONS: ReadonlySet<string> = new Set(['create', 'set', 'reset', 'delete']);
+
+export function encodeGroupChange(change: GroupChange): Uint8Array {
+  return encodeContent(change);
+}
+
+export function decodeGroupChange(payload: Uint8Array): GroupChange {
+  const change = decodeContent<GroupChange>('a group record', payload);
+  if (ACTIONS.has(change.action)) return change;
+  throw unknownContent(`a group record with the action ${JSON.stringify(change.action)}`);
+}
+
+export function encodeProgress(progress: GroupProgress): Uint8Array {
+  return encodeContent(progress);
+}
+
+export function decodeProgress(payload: Uint8Array): GroupProgress {
+  return decodeContent<GroupProgress>('the progress of a group', payload);
+}

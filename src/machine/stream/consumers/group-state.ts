@@ -1,0 +1,137 @@
+import type { GroupOrder, GroupRateLimit, GroupSettingName } from '../../../base/index.js';
+import type { OrderRule } from '../../../event/index.js';
+import type { Ancestry } from '../ancestry.js';
+import type { FilterOrigin, StoredFilter } from '../channels.js';
+import type { CounterRange } from './counter-ranges.js';
+import type { FilterLedger, KnownDefinitions } from './filter-ledger.js';
+import type { NamespaceCursor } from './namespace-cursors.js';
+import type { RateUsage } from './rate-usage.js';
+import type { Webhook, WebhookState } from './webhooks.js';
+
+/** The settings of a consumer group. The numeric settings are defined in `GROUP_SETTINGS`. */
+export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
+  readonly filter: StoredFilter;
+  readonly order: GroupOrder;
+  /**
+   * Rules that derive an ordering key other than the namespace. Only used if `order` is `namespace`, and never empty.
+   * Requires cluster version 5.
+   */
+  readonly orderBy?: readonly OrderRule[];
+  /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
+  readonly derivedOrder?: true;
+  /** @internal Requires cluster version 6, as does `holdOnPark`. */
+  readonly rateLimit?: GroupRateLimit;
+  /** @internal */
+  readonly holdOnPark?: true;
+}
+
+/**
+ * An event with failed attempts. `retryMs` is the earliest time of the next attempt, in UTC milliseconds by the clock
+ * of the leader that recorded it, and `pauseMs` is the backoff delay. If the event's consumer was lost while holding
+ * it, `retryMs` is 0, and `pauseMs` instead limits the number of events that its next consumer may hold.
+ */
+export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
+
+/** The replicated state of a consumer group. */
+export interface ConsumerGroup extends FilterOrigin, WebhookState {
+  readonly name: string;
+  readonly settings: GroupSettings;
+  /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
+  readonly generation: number;
+  /** Every event up to this counter is settled (needs no further delivery) or does not match the filter. */
+  readonly position: number;
+  /** Settled ranges after `position`, sorted and disjoint. */
+  readonly settled: readonly CounterRange[];
+  /** Ordering keys with unsettled events before `position`, each with its own cursor. Requires cluster version 4. */
+  readonly deferred?: readonly NamespaceCursor[];
+  /** While set, nothing is delivered, but consumers keep their leases. Requires cluster version 4. */
+  readonly isPaused?: boolean;
+  /** @internal The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
+  readonly start?: number;
+  /** @internal */
+  readonly ledger?: FilterLedger;
+  /** @internal */
+  readonly known?: KnownDefinitions;
+  readonly failed: readonly FailedEvent[];
+  readonly acknowledged: number;
+  /** The number of events that are currently parked. The stream holds a copy of each. */
+  readonly parked: number;
+  /** Counter ranges whose copies are no longer parked, because they were replayed or dropped. Sorted and disjoint. */
+  readonly unparked: readonly CounterRange[];
+  /** The counters of the parked copies whose events are being replayed. */
+  readonly replays: readonly CounterRange[];
+  /** The number of events being replayed. */
+  readonly replaying: number;
+  /**
+   * @internal The counters of replayed copies that retention has removed or is about to, ascending. Each stays until
+   * its event is settled or counted as skipped. Requires cluster version 7.
+   */
+  readonly expiring?: readonly number[];
+  /** The number of failed attempts that were followed by a redelivery. */
+  readonly redelivered: number;
+  /** The number of events that retention removed before they were settled. */
+  readonly skipped: number;
+  /**
+   * @internal `skipped` includes the removed events of deferred keys before this counter. One number replaces moving
+   * thousands of cursors with each removal. Requires cluster version 7.
+   */
+  readonly countedBefore?: number;
+  /** @internal When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
+  readonly skippedMs?: number;
+  /** @internal */
+  readonly rateUsage?: RateUsage;
+}
+
+/** A consumer group whose events the stream's leader sends to a URL. */
+export type WebhookGroup = ConsumerGroup & { readonly webhook: Webhook };
+
+export function isWebhook(group: ConsumerGroup): group is WebhookGroup {
+  return group.webhook !== undefined;
+}
+
+/** Consumer group names are case-insensitive. */
+export function groupKey(name: string): string {
+  return name.toLowerCase();
+}
+
+/** No event up to this counter is unsettled, not even one with a deferred key. */
+export function settledThrough({ position, deferred = [] }: Pick<ConsumerGroup, 'position' | 'deferred'>): number {
+  return deferred.reduce((least, [, cursor]) => Math.min(least, cursor - 1), position);
+}
+
+/**
+ * Returns the consumer group's lag: the number of retained events from the first unsettled event on, whether or not
+ * they match the filter, plus the events being replayed.
+ */
+export function lagOf(group: ConsumerGroup, ancestry: Ancestry, [first, last]: CounterRange): number {
+  return ancestry.count(Math.max(settledThrough(group) + 1, first), last) + group.replaying;
+}
+
+/** The number of unsettled events with at least one failed attempt. */
+export function failingCountOf({ failed }: ConsumerGroup): number {
+  return failed.filter(([, attempts]) => attempts > 0).length;
+}
+
+/** The replayed copies that retention has removed, but that `skipped` does not include yet. */
+export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter: number): number[] {
+  return expiring.filter((copy) => copy < firstCounter);
+}
+
+/** The lowest counter at which a deferred key may lose an event that `skipped` does not include, or infinity. */
+export function firstUncountedOf({ countedBefore = 0, deferred = [] }: ConsumerGroup, cursors = deferred): number {
+  return Math.max(countedBefore, Math.min(...cursors.map(([, next]) => next)));
+}
+
+const MINUTE_MS = 60_000;
+/** Each period can end with a late timer, so a webhook with shorter periods would fall well below its rate. */
+const WEBHOOK_PERIOD_MS_MIN = 100;
+
+/** A webhook's requests are spread evenly over the minute. */
+export function rateLimitOf({
+  settings,
+  webhook,
+}: Pick<ConsumerGroup, 'settings' | 'webhook'>): GroupRateLimit | undefined {
+  if (webhook === undefined || webhook.maxPerMinute === 0) return settings.rateLimit;
+  const max = Math.ceil((webhook.maxPerMinute * WEBHOOK_PERIOD_MS_MIN) / MINUTE_MS);
+  return { max, perMs: (max * MINUTE_MS) / webhook.maxPerMinute };
+}

@@ -1,0 +1,312 @@
+import { isDeepStrictEqual } from 'node:util';
+import { Semaphore } from '../../async/index.js';
+import {
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  type LogIndex,
+  RECURRING_PAUSES,
+  type RecurringPause,
+} from '../../base/index.js';
+import type { NewEvent } from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import {
+  encodeScheduleUpdate,
+  NEVER_MS,
+  type Obstacle,
+  type RecurringChange,
+  type RecurringRun,
+  type RecurringSchedule,
+  recurringCommand,
+} from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
+import { packBody } from '../../wire/index.js';
+import type { EventChecks } from '../event-checks.js';
+import type { StreamOptions } from '../stream-group.js';
+import { timingRefusalOf } from './cron-dialects.js';
+import { DueTimer } from './due-timer.js';
+import { firstOccurrence, occurrencesAround } from './occurrences.js';
+import {
+  parseRecurringEvent,
+  type RecurringDefinition,
+  requireRoom,
+  storedEventOf,
+  timingOf,
+} from './recurring-definition.js';
+import type { AppendUpdate } from './scheduler.js';
+
+/** Names a schedule for a caller, who may have access to only some of them. */
+export interface RecurringTarget {
+  readonly name: string;
+  readonly isAccessible: (schedule: RecurringSchedule) => boolean;
+  /** Rejects unless the caller may pause, resume or delete it. No other change intervenes. */
+  readonly requireControl?: (schedule: RecurringSchedule) => Promise<void>;
+}
+
+interface SetRights {
+  /** Returns the resulting owner, or rejects if the caller may not set the schedule. No other change intervenes. */
+  readonly findOwner: (before: RecurringSchedule | undefined, isUnchanged: boolean) => Promise<string>;
+  readonly reserves: number;
+  readonly isSecured: boolean;
+}
+
+interface PreparedRun {
+  readonly run: RecurringRun;
+  readonly event: NewEvent;
+}
+
+const NONE: readonly RecurringSchedule[] = [];
+
+/** Changes and runs a stream's recurring schedules on its leader. */
+export class RecurringSchedules {
+  private readonly options: StreamOptions;
+  private readonly checks: EventChecks;
+  private readonly append: AppendUpdate;
+  private readonly timer: DueTimer;
+  private readonly changes = new Semaphore(1);
+  private waiting = 0;
+  private earliest = { among: NONE, dueMs: NEVER_MS };
+
+  constructor(options: StreamOptions, checks: EventChecks, append: AppendUpdate) {
+    this.options = options;
+    this.checks = checks;
+    this.append = append;
+    this.timer = new DueTimer(options, {
+      nextDueMs: () => this.nextDueMs(),
+      release: (reachedMs) => this.changes.run(() => this.runDue(reachedMs)),
+    });
+  }
+
+  onTurn(): void {
+    this.timer.plan();
+  }
+
+  stop(): void {
+    this.timer.stop();
+  }
+
+  get all(): readonly RecurringSchedule[] {
+    return this.options.group.state.machine.recurring?.schedules ?? NONE;
+  }
+
+  /** When this node expects to append the next occurrence, or `NEVER_MS`. */
+  get nextRunMs(): number {
+    return this.timer.isFailing ? NEVER_MS : this.nextDueMs();
+  }
+
+  get({ name, isAccessible }: RecurringTarget): RecurringSchedule {
+    const schedule = this.named(name);
+    if (schedule !== undefined && isAccessible(schedule)) return schedule;
+    throw new FlotillaError('NOT_FOUND', `recurring schedule "${name}" not found`);
+  }
+
+  /** Also reports a revocation that no run has met yet. */
+  pauseOf(schedule: RecurringSchedule): RecurringPause | undefined {
+    const stored = this.storedPauseOf(schedule);
+    return stored ?? (this.options.accounts?.has(schedule.owner) === false ? 'revoked' : undefined);
+  }
+
+  async set(
+    target: RecurringTarget,
+    definition: RecurringDefinition,
+    { findOwner, reserves, isSecured }: SetRights,
+  ): Promise<{ readonly before: RecurringSchedule | undefined; readonly after: RecurringSchedule }> {
+    const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
+    return await this.inTurn(async (through) => {
+      const before = this.named(target.name);
+      if (before !== undefined && !target.isAccessible(before))
+        throw new FlotillaError(
+          'PERMISSION_DENIED',
+          `name: recurring schedule "${target.name}" is outside the caller's namespaces; choose another name`,
+        );
+      const keepsTiming = before !== undefined && isDeepStrictEqual(before.timing, timing);
+      const keepsEvent = before?.event?.json === event.json;
+      const owner = await findOwner(before, keepsTiming && keepsEvent);
+      const problem = keepsTiming ? undefined : timingRefusalOf(timing);
+      if (problem !== undefined) throw invalidArgument(`cron: ${problem}`);
+      const nextMs = keepsTiming ? before.nextMs : firstOccurrence(timing, this.nowMs());
+      const refusal = await this.refusalOf(definition.event);
+      if (refusal !== undefined) throw refusal;
+      if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
+      const isAnonymous = (!isSecured && this.options.activeVersion.has(FEATURES.anonymousSchedules)) || undefined;
+      const keepsOwner = before?.owner === owner && before.isAnonymous === isAnonymous;
+      if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return { before, after: before };
+      requireRoom(this.all, event, reserves, before);
+      const { name } = before ?? target;
+      const { incarnation } = before ?? this.options.group;
+      const content = keepsEvent ? { keepsEvent } : { event };
+      await this.commit({ action: 'set', name, timing, owner, isAnonymous, incarnation, nextMs, ...content }, through);
+      return { before, after: this.get(target) };
+    });
+  }
+
+  pause(target: RecurringTarget): Promise<void> {
+    return this.inTurn(async (through) => {
+      const { name, isPaused } = await this.controlled(target);
+      if (!isPaused) await this.commit({ action: 'pause', name }, through);
+    });
+  }
+
+  /** Skips the occurrences during the pause. */
+  resume(target: RecurringTarget): Promise<void> {
+    return this.inTurn(async (through) => {
+      const schedule = this.get(target);
+      if (this.pauseOf(schedule) === undefined) return;
+      await target.requireControl?.(schedule);
+      const event = eventOf(schedule);
+      if (await this.isRevoked(schedule.owner)) throw cannotRun(schedule, 'revoked');
+      const refusal = await this.refusalOf(event);
+      if (refusal !== undefined) throw refusal;
+      const { name, timing, nextMs: dueMs } = schedule;
+      const nowMs = this.nowMs();
+      const { nextMs } = dueMs > nowMs ? schedule : occurrencesAround(timing, dueMs, nowMs);
+      await this.commit({ action: 'resume', name, incarnation: this.options.group.incarnation, nextMs }, through);
+    });
+  }
+
+  delete(target: RecurringTarget): Promise<void> {
+    return this.inTurn(async (through) => {
+      const { name } = await this.controlled(target);
+      await this.commit({ action: 'delete', name }, through);
+    });
+  }
+
+  /** Appends the event now, on behalf of the caller instead of the owner. */
+  trigger(target: RecurringTarget): Promise<Proposed> {
+    return this.inTurn(async (through) => {
+      const schedule = this.get(target);
+      const event = eventOf(schedule);
+      const refusal = await this.refusalOf(event);
+      if (refusal !== undefined) throw refusal;
+      const run = { name: schedule.name, occurredMs: this.nowMs(), nextMs: schedule.nextMs };
+      return await this.commitRuns([{ run, event }], through);
+    });
+  }
+
+  matching(selects: (event: NewEvent) => boolean): RecurringSchedule[] {
+    return this.all.filter(({ event }) => event !== undefined && selects(parseRecurringEvent(event)));
+  }
+
+  /** If `selects` matches a schedule, none runs until `erase` ends, because the erasure would miss the new event. */
+  erasing<Result>(
+    selects: (event: NewEvent) => boolean,
+    erase: (selected: readonly RecurringSchedule[]) => Promise<Result>,
+  ): Promise<Result> {
+    return this.matching(selects).length === 0 ? erase(NONE) : this.changes.run(() => erase(this.matching(selects)));
+  }
+
+  private async controlled(target: RecurringTarget): Promise<RecurringSchedule> {
+    const schedule = this.get(target);
+    await target.requireControl?.(schedule);
+    return schedule;
+  }
+
+  private named(name: string): RecurringSchedule | undefined {
+    const key = name.toLowerCase();
+    return this.all.find((each) => each.name.toLowerCase() === key);
+  }
+
+  private storedPauseOf({ event, isPaused, incarnation, obstacle }: RecurringSchedule): RecurringPause | undefined {
+    if (event === undefined) return 'erased';
+    if (isPaused) return 'manual';
+    return incarnation === this.options.group.incarnation ? obstacle : 'restored';
+  }
+
+  private nextDueMs(): number {
+    const { all } = this;
+    if (all.length === 0 || !this.options.group.isEstablishedLeader) return NEVER_MS;
+    if (this.earliest.among !== all) {
+      const times = all.map((each) => (this.storedPauseOf(each) === undefined ? each.nextMs : NEVER_MS));
+      this.earliest = { among: all, dueMs: Math.min(...times) };
+    }
+    return this.earliest.dueMs;
+  }
+
+  private nowMs(): number {
+    const nowMs = this.timer.reachedMs();
+    if (nowMs !== undefined) return nowMs;
+    throw new FlotillaError('NOT_READY', 'the nodes have not compared their clocks yet; nothing was done: try again');
+  }
+
+  /** Passes the index at which `change` reads the schedules. Its record is refused if another one intervenes. */
+  private async inTurn<Result>(change: (through: LogIndex) => Promise<Result>): Promise<Result> {
+    if (this.waiting >= LIMITS.recurringSchedules)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many changes of recurring schedules are waiting; try again');
+    this.waiting++;
+    try {
+      return await this.changes.run(() => change(this.options.group.state.machine.appliedIndex));
+    } finally {
+      this.waiting--;
+    }
+  }
+
+  private async runDue(reachedMs: number): Promise<void> {
+    const { group, budget, streamObserver } = this.options;
+    const through = group.state.machine.appliedIndex;
+    const due = this.all.filter((each) => each.nextMs <= reachedMs && this.storedPauseOf(each) === undefined);
+    const runs: PreparedRun[] = [];
+    for (const schedule of due.sort((one, other) => one.nextMs - other.nextMs).slice(0, LIMITS.recurringRuns)) {
+      if (budget.slices.isDue) await budget.slices.next();
+      const prepared = await this.prepare(schedule, reachedMs);
+      if (typeof prepared === 'object') runs.push(prepared);
+      else if (runs.length === 0) {
+        await this.commit({ action: 'block', name: schedule.name, obstacle: prepared }, through);
+        streamObserver?.schedule?.recurringPaused?.(schedule.name, RECURRING_PAUSES[prepared]);
+        return;
+      }
+    }
+    if (runs.length > 0) await this.commitRuns(runs, through);
+  }
+
+  private async prepare(schedule: RecurringSchedule, reachedMs: number): Promise<PreparedRun | Obstacle> {
+    const { name, owner, timing, nextMs } = schedule;
+    const event = eventOf(schedule);
+    if (await this.isRevoked(owner)) return 'revoked';
+    if ((await this.refusalOf(event)) !== undefined) return 'refused';
+    try {
+      return { run: { name, ...occurrencesAround(timing, nextMs, reachedMs) }, event };
+    } catch (error) {
+      if (error instanceof FlotillaError) return 'unsupported';
+      throw error;
+    }
+  }
+
+  private async isRevoked(owner: string): Promise<boolean> {
+    const { accounts } = this.options;
+    if (accounts === undefined || accounts.has(owner)) return false;
+    // The account may be newer than this node's copy of the cluster state.
+    await accounts.catchUp();
+    return !accounts.has(owner);
+  }
+
+  private async refusalOf(event: NewEvent): Promise<FlotillaError | undefined> {
+    const { validation } = this.options.group.state.machine;
+    if (validation === undefined) return undefined;
+    if (validation.writer === undefined) return (await this.checks.check(packBody([event]), false)).refusal;
+    const problem = `only producer "${validation.writer}" may append to this stream`;
+    return new FlotillaError('PERMISSION_DENIED', `${problem}; put the schedule in another stream`);
+  }
+
+  private async commit(change: RecurringChange, through: LogIndex): Promise<void> {
+    const { group } = this.options;
+    await group.execute(recurringCommand(group.self, change, through));
+  }
+
+  private async commitRuns(prepared: readonly PreparedRun[], through: LogIndex): Promise<Proposed> {
+    const body = packBody(prepared.map(({ run, event }) => ({ ...event, occurredAt: run.occurredMs })));
+    const update = encodeScheduleUpdate({ through, keys: [], runs: prepared.map(({ run }) => run) });
+    const place = await this.append({ isRecurring: true, ...update }, body);
+    this.options.streamObserver?.schedule?.recurringRan?.(prepared.length);
+    await this.options.group.state.reachedByProposal(place.index);
+    return place;
+  }
+}
+
+function eventOf(schedule: RecurringSchedule): NewEvent {
+  if (schedule.event === undefined) throw cannotRun(schedule, 'erased');
+  return parseRecurringEvent(schedule.event);
+}
+
+function cannotRun({ name }: RecurringSchedule, pause: RecurringPause): FlotillaError {
+  return new FlotillaError('CONDITION_FAILED', `recurring schedule "${name}" cannot run: ${RECURRING_PAUSES[pause]}`);
+}
