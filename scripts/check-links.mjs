@@ -1,6 +1,6 @@
 /**
- * Checks relative links and anchors in Markdown files, and the paths of manual pages that source files mention.
- * External URLs are not fetched. Usage: node scripts/check-links.mjs [DIRECTORY]
+ * Checks relative links and anchors in Markdown files, and the paths of manual pages that source files mention or
+ * that a release has named. External URLs are not fetched. Usage: node scripts/check-links.mjs [DIRECTORY]
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -62,7 +62,7 @@ function report(file, problem) {
 }
 
 for (const [file, { links }] of pages) for (const link of links) check(file, dirname(file), link);
-for (const file of files.filter((each) => /(\.(ts|mjs|cjs|proto)|Dockerfile)$/.test(each))) {
+for (const file of files.filter((each) => /(\.(ts|mjs|cjs|proto)|Dockerfile|released-addresses\.txt)$/.test(each))) {
   const mentions = readFileSync(file, 'utf8').matchAll(/(?<![\w/])docs\/[\w/-]+\.md(#[\w-]+)?/g);
   for (const [link] of mentions) check(file, ROOT, link);
 }

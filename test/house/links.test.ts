@@ -16,12 +16,15 @@ test('the link check reports missing files and headings, and accepts valid links
   writeFileSync(join(root, 'docs/a.md'), '# The `get` call\n\n[up](../README.md)\n\n```sh\n# comment\n[x](y)\n```\n');
   writeFileSync(join(root, 'README.md'), '[a](docs/a.md#the-get-call) [b](docs/a.md#comment) [c](c.md) [d](#d)');
   writeFileSync(join(root, 'source.ts'), '// See docs/a.md and docs/moved.md.');
+  writeFileSync(join(root, 'released-addresses.txt'), 'docs/a.md#the-get-call\ndocs/a.md#renamed\ndocs/merged.md\n');
 
   const { status, stderr } = spawnSync(process.execPath, [SCRIPT, root], { encoding: 'utf8' });
   assert.deepEqual(stderr.trim().split('\n'), [
     'README.md: docs/a.md#comment: heading not found',
     'README.md: c.md: file not found',
     'README.md: #d: heading not found',
+    'released-addresses.txt: docs/a.md#renamed: heading not found',
+    'released-addresses.txt: docs/merged.md: file not found',
     'source.ts: docs/moved.md: file not found',
   ]);
   assert.equal(status, 1);
