@@ -18,14 +18,14 @@ test('the installed package runs a demo cluster and traces an application', asyn
   const command = join(installed, 'cli/flotilla.cjs');
   const { folder: elsewhere, port, nodePids, nodesGone } = await devFixture(context, 3);
   const node = { address: `127.0.0.1:${port}`, port };
-  const args = blocksOf('guides/local-cluster.md', node)[0]?.text.trim().split(' ').slice(2) ?? [];
+  const args = blocksOf('getting-started.md#run-a-local-cluster', node)[0]?.text.trim().split(' ').slice(2) ?? [];
   const dev = new CommandProcess(command, [...args, '--port-base', String(port)], { cwd: elsewhere });
   await dev.waitForOutput(READY);
   assert.deepEqual(readdirSync(join(elsewhere, '.flotilla')), ['dev']);
   await using client = new FlotillaClient({ hosts: node.address });
   await until('three orders are parked', async () => (await client.group('demo-billing').info()).parked === 3);
 
-  for (const page of ['guides/local-cluster.md', 'guides/opentelemetry.md'])
+  for (const page of ['getting-started.md#run-a-local-cluster', 'guides/opentelemetry.md'])
     await context.test(`the commands in ${page} print the documented output`, () =>
       followPage(page, node, { folder, command }),
     );

@@ -9,12 +9,12 @@ import { packedPackage, ROOT } from './packed-package.js';
 const { folder, installed } = await packedPackage();
 symlinkSync(join(ROOT, 'node_modules/zod'), join(folder, 'node_modules/zod'));
 
-for (const guide of [
-  'getting-started',
-  'guides/event-sourcing',
-  'guides/jobs',
-  'guides/projections',
-  'guides/snapshots',
+for (const [guide = '', ...anchors] of [
+  ['getting-started', 'produce-and-consume-events', 'write-a-program'],
+  ['guides/event-sourcing'],
+  ['guides/jobs'],
+  ['guides/projections'],
+  ['guides/aggregates', 'snapshots'],
 ])
   test(
     `the programs and commands in docs/${guide}.md print the documented output`,
@@ -22,6 +22,7 @@ for (const guide of [
       const cwd = join(folder, guide);
       mkdirSync(cwd, { recursive: true });
       const command = join(installed, 'cli/flotilla.cjs');
-      await followPage(`${guide}.md`, cluster.node(1), { folder: cwd, command });
+      const sections = anchors.length === 0 ? `${guide}.md` : anchors.map((anchor) => `${guide}.md#${anchor}`);
+      await followPage(sections, cluster.node(1), { folder: cwd, command });
     }),
   );

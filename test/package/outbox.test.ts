@@ -1,4 +1,4 @@
-/** Runs the relay of docs/guides/outbox.md against a real PostgreSQL server. */
+/** Runs the relay of docs/guides/producing.md#the-outbox-pattern against a real PostgreSQL server. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
@@ -14,7 +14,7 @@ test(
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     await using postgres = await startPostgres();
     const node = cluster.node(1);
-    const [sql, relay] = blocksOf('guides/outbox.md', node).map(({ text }) => text);
+    const [sql, relay] = blocksOf('guides/producing.md#the-outbox-pattern', node).map(({ text }) => text);
     postgres.query(`CREATE TABLE orders (id int, status text); ${sql}`);
     const program = `
       import { FlotillaClient } from 'flotilla/client';

@@ -181,7 +181,11 @@ test('the store refuses a single connection and doubtful options', async (contex
 test(
   "the manual's read models are exact, and a new one is complete when it replaces the old one",
   withEmbeddedCluster({ nodes: 1 }, async (cluster, context) => {
-    const [guide, node, client] = ['guides/postgres-read-models.md', cluster.node(1), cluster.client()];
+    const [guide, node, client] = [
+      'guides/projections.md#read-models-in-postgresql',
+      cluster.node(1),
+      cluster.client(),
+    ];
     const runSql = (page: string, words: string): unknown =>
       postgres.query(blocksOf(page, node).find(({ text }) => text.includes(words))?.text ?? 'missing');
     const programs: CommandProcess[] = [];

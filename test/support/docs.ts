@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { mock } from 'node:test';
 import { format, promisify } from 'node:util';
 import { transform } from 'esbuild';
+import { slug } from 'github-slugger';
 import type { ClusterNode } from './processes/cluster-node.js';
 import { CommandProcess, ROOT } from './processes/command-process.js';
 import { assertNoWarnings, captureCodedWarnings } from './warnings.js';
@@ -18,15 +19,22 @@ export interface Block {
   readonly file: string;
 }
 
+/** Returns a page such as `guides/jobs.md`, or a second-level section such as `guides/jobs.md#set-up`. */
+function textOf(page: string): string {
+  const [path = '', anchor] = page.split('#');
+  const text = readFileSync(join(ROOT, 'docs', path), 'utf8');
+  if (anchor === undefined) return text;
+  const section = text.split(/^## /m).find((each) => slug(each.slice(0, each.indexOf('\n'))) === anchor);
+  return section ?? assert.fail(`${path} has no section ${anchor}`);
+}
+
 /**
- * Returns the code blocks of a page, such as `guides/jobs.md`, with localhost:3000 and localhost:4000 replaced by the
- * node's gRPC and HTTP addresses.
+ * Returns the code blocks of a page or section, with localhost:3000 and localhost:4000 replaced by the node's gRPC and
+ * HTTP addresses.
  */
 export function blocksOf(page: string, { address }: Pick<ClusterNode, 'address'>): Block[] {
   const httpAddress = address.replace(/\d+$/, (port) => String(Number(port) + 1000));
-  const text = readFileSync(join(ROOT, 'docs', page), 'utf8')
-    .replaceAll('localhost:3000', address)
-    .replaceAll('localhost:4000', httpAddress);
+  const text = textOf(page).replaceAll('localhost:3000', address).replaceAll('localhost:4000', httpAddress);
   return [...text.matchAll(/^```(\w+)\n(.*?)^```/gms)].map(({ 1: language = '', 2: block = '', index }) => {
     const files = [...text.slice(0, index).matchAll(/`([\w-]+\.(?:mjs|py))`/g)];
     return { language, text: block, file: files.at(-1)?.[1] ?? '' };
@@ -69,11 +77,11 @@ export async function outputOf(page: string, words: string, node: Pick<ClusterNo
  * @param command The path of the CLI executable.
  */
 export async function followPage(
-  page: string,
+  sections: string | readonly string[],
   node: Pick<ClusterNode, 'address' | 'port'>,
   { folder, command }: { readonly folder: string; readonly command: string },
 ): Promise<void> {
-  const blocks = blocksOf(page, node);
+  const blocks = [sections].flat().flatMap((section) => blocksOf(section, node));
   for (const { language, text, file } of blocks) if (language === 'js') writeFileSync(join(folder, file), text);
   const entries = blocks
     .filter(({ language }) => language === 'console')

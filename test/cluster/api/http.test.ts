@@ -65,8 +65,8 @@ test(
   'the commands in the HTTP guides print the expected output',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    const blocks = ['appending', 'reading', 'administration']
-      .flatMap((page) => blocksOf(`guides/http-${page}.md`, node))
+    const blocks = ['http-appending.md', 'http-reading.md', 'http.md#administration']
+      .flatMap((page) => blocksOf(`guides/${page}`, node))
       .filter(({ language }) => language === 'sh');
     assert.equal(blocks.length, PRINTED.length);
     for (const [at, block] of blocks.entries()) {

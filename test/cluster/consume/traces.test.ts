@@ -121,9 +121,9 @@ test(
 );
 
 test(
-  'the example in docs/guides/causation.md runs as documented',
+  'the example in docs/guides/history.md#trace-causes-and-effects runs as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('guides/causation.md', 'trace(', cluster.node(1));
+    const output = await outputOf('guides/history.md#trace-causes-and-effects', 'trace(', cluster.node(1));
     assert.equal(output, "[ '/payments/42', '/mails/42' ]\n");
   }),
 );

@@ -1,6 +1,6 @@
 /** Tests docs/from, the migration guides for users of Flotilla's predecessors. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -9,16 +9,16 @@ import { followPage } from '../../support/docs.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { COMMAND, ROOT } from '../../support/processes/command-process.js';
 
-const PAGES = readdirSync(join(ROOT, 'docs/from'));
+const PAGE = 'from/README.md';
 
-for (const page of PAGES)
+for (const broker of ['flo', 'rusty-mom', 'eventrelay', 'eventflow'])
   test(
-    `the commands in docs/from/${page} print the documented output`,
-    withReadyCluster({ nodes: 1, isSecure: page === 'eventflow.md' }, async (cluster, context) => {
+    `the commands in docs/${PAGE}#${broker} print the documented output`,
+    withReadyCluster({ nodes: 1, isSecure: broker === 'eventflow' }, async (cluster, context) => {
       const folder = mkdtempSync(join(tmpdir(), 'flotilla-from-'));
       context.after(() => rmSync(folder, { recursive: true, force: true }));
-      if (page === 'eventflow.md') symlinkSync(cluster.key.path, join(folder, 'cluster.key'));
-      await followPage(`from/${page}`, cluster.node(1), { folder, command: COMMAND });
+      if (broker === 'eventflow') symlinkSync(cluster.key.path, join(folder, 'cluster.key'));
+      await followPage(`${PAGE}#${broker}`, cluster.node(1), { folder, command: COMMAND });
     }),
   );
 
@@ -34,7 +34,6 @@ test('every gRPC method named in the migration guides exists', () => {
   const calls = services.flatMap(({ fullName, methods }) =>
     Object.keys(methods).map((method) => `${fullName.split('.').at(-1)}/${method}`.toLowerCase()),
   );
-  for (const page of PAGES)
-    for (const [, call = ''] of readFileSync(join(ROOT, 'docs/from', page), 'utf8').matchAll(/`(\w+Service\/\w+)`/g))
-      assert.ok(calls.includes(call.toLowerCase()), `${page} names ${call}`);
+  for (const [, call = ''] of readFileSync(join(ROOT, 'docs', PAGE), 'utf8').matchAll(/`(\w+Service\/\w+)`/g))
+    assert.ok(calls.includes(call.toLowerCase()), `${PAGE} names ${call}`);
 });

@@ -96,7 +96,10 @@ test('every API schedules, lists and cancels events', async () => {
   for (const id of [one, '1.2', FUTURE_ID]) await assert.rejects(client.cancelScheduled(id), { code: 'NOT_FOUND' });
   assert.deepEqual((await cli('apis', 'scheduled', 'list')).match(/^\d+/gm), ids.slice(3));
   await assert.rejects(client.publish([{ namespace, delayMs: 5 }]), { message: /require durable events/ });
-  assert.match(await outputOf('guides/scheduled-delivery.md', 'cancelScheduled', node), /^\/orders\/7\/deadline-set 2/);
+  assert.match(
+    await outputOf('guides/recurring-jobs.md#scheduled-delivery', 'cancelScheduled', node),
+    /^\/orders\/7\/deadline-set 2/,
+  );
 });
 
 test('groups and webhooks receive due events under their original ids, also after parking', async () => {

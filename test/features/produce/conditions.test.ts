@@ -84,9 +84,9 @@ test(
 );
 
 test(
-  'the example in docs/guides/conditional-appends.md runs as documented',
+  'the example in docs/guides/producing.md#conditional-appends runs as documented',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('guides/conditional-appends.md', 'new FlotillaClient', cluster.node(1));
+    const output = await outputOf('guides/producing.md#conditional-appends', 'new FlotillaClient', cluster.node(1));
     assert.equal(output, "[ 'fulfilled', 'rejected' ]\n");
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ namespace }) => namespace),

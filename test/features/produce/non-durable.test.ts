@@ -139,9 +139,9 @@ test(
 );
 
 test(
-  'the example in docs/guides/non-durable-events.md runs as documented',
+  'the example in docs/guides/reading.md#non-durable-events runs as documented',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('guides/non-durable-events.md', 'nonDurable', cluster.node(1));
+    const output = await outputOf('guides/reading.md#non-durable-events', 'nonDurable', cluster.node(1));
     assert.deepEqual(output.split('\n').sort(), ['', 'false /cursors/ann { x: 3 }', 'nodes with subscribers: 1']);
   }),
 );
