@@ -2,4 +2,4 @@
 export const CLIENT_VERSION_HEADER = 'flotilla-client-version';
 
 /** The package version. It is repeated here because a bundled client cannot read package.json. */
-export const CLIENT_VERSION = '0.5.0';
+export const CLIENT_VERSION = '0.6.0';

@@ -2,7 +2,7 @@
  * The backup command of an earlier release parses the log that it copies. Since cluster version 5, two features of
  * 0.2.0 are stored in a form that 0.2.0 cannot parse: aggregate snapshots, and the idempotency keys of HTTP appends.
  */
-import { FlotillaError, LIMITS, VERSION_4, VERSION_5, VERSION_6 } from '../../base/index.js';
+import { FlotillaError, LIMITS, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
 import { hasOccurrences, someBodyIn } from '../../event/index.js';
 import { traitsOf } from '../../machine/index.js';
 import { importStepsIn, stateWithoutKeys } from '../../machine/stream/index.js';
@@ -17,6 +17,7 @@ const VERSIONS = new Map([
   ['0.2.0', VERSION_4],
   ['0.3.0', VERSION_5],
   ['0.4.0', VERSION_6],
+  ['0.5.0', VERSION_7],
 ]);
 
 /** Translates the responses of `ReadLog` for the caller's release. */

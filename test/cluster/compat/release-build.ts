@@ -8,6 +8,8 @@ import { importBuilt } from '../../../scripts/compat/cli-flags.js';
 import type * as client from '../../../src/client/index.js';
 import { ROOT } from '../../support/processes/command-process.js';
 
+export const LAST_RELEASE = '68dee4a';
+
 const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');
 
