@@ -1,4 +1,4 @@
-/** Derives the site's menus from the index of the manual, docs/README.md, and from the generated references. */
+/** Derives the site's menus from the indexes of the manual and the internals, and from the generated references. */
 import MarkdownIt from 'markdown-it';
 import type { Pages } from './manual-pages.js';
 
@@ -18,6 +18,7 @@ const REFERENCES: Item[] = [
 export function navigationOf(pages: Pages): { nav: Item[]; sidebar: Record<string, Item[]> } {
   const groups = (page: string, folder: string): Item[] => groupsOf(String(pages.get(page)), folder);
   const references = { text: 'API references', items: REFERENCES };
+  const internals = groups('internals/index.md', '/internals/');
   const modules = groups('typescript/index.md', '/typescript/').flatMap(({ items = [] }) => items);
   const classesOf = ({ link = '' }: Item): Item[] =>
     groups(`${link.slice(1)}index.md`, link)
@@ -27,9 +28,14 @@ export function navigationOf(pages: Pages): { nav: Item[]; sidebar: Record<strin
     nav: [
       { text: 'Manual', link: '/contents' },
       { text: 'API', items: REFERENCES },
+      { text: 'Internals', link: '/internals/' },
       { text: 'Changelog', link: '/CHANGELOG' },
     ],
     sidebar: {
+      // VitePress takes the first matching prefix of those with the most slashes, so this must precede '/'.
+      '/ARCHITECTURE': internals,
+      '/internals/': internals,
+      '/adr/': internals,
       '/': [...groups('contents.md', '/'), references].map((group, at) => ({ collapsed: at > 1, ...group })),
       '/http/': [references, ...groups('http/index.md', '/http/')],
       '/typescript/': [references, ...modules.map((each) => ({ ...each, collapsed: true, items: classesOf(each) }))],
