@@ -1,4 +1,4 @@
-/** Second spellings of verbs and flags. They keep working, but only docs/reference/compatibility.md lists them. */
+/** Second spellings of verbs and flags. They keep working, but only docs/reference/cli.md lists them. */
 import { type Command, Option } from 'commander';
 
 /** Aliases for subcommand names. An alias is skipped if the command family already uses that verb. */

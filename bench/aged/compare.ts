@@ -30,7 +30,32 @@ interface Store {
   readonly dataDir: string;
 }
 
-export const benchmark = defineBenchmark('Costs that grow with the history of a store', OPTIONS, run);
+const NOTES = `The store is that of a shop with one command every nine seconds. An order has three events, a
+customer has two orders, and ten orders are refunded. It also has consumers' progress, parked and scheduled
+events, snapshots, added tags and purged erasures. Stores are cached by size and cluster version, so delete
+them after you change how a node writes its files.
+
+Each step starts a single node on a new copy of the store:
+  disk          the size of the log, checkpoints and index; with POSTGRES_BIN, also in PostgreSQL
+  restart       a start after SIGKILL, until a keyed command succeeds
+  commands      keyed commands
+  reads, pages  reads by tag, type and glob; pages of events and namespaces
+  new-client    a typed client's first command by tag
+  scan          CPU time per log record; timesLevel compares it with a bare LevelDB
+  projections   a build from the refunds, and one from all orders
+  erase         erasing and purging one customer, and then another
+  idle          one round of the scrub, and then --seconds without requests
+  restore       a backup and a restore; firstSuccessMs counts from the start of the restore
+  reindex       an index build; busy-reindex adds 20 commands per second
+
+The figures include the scrub that follows every start, but not reads of memory-mapped files. "growth" has
+the ratios to the first size. If a step fails, the benchmark continues and exits with code 1.
+
+Examples:
+  npm run bench -- aged --commands 5000,50000 --steps restart,reads --limit 60
+  npm run bench -- aged --written-by ../before --steps erase`;
+
+export const benchmark = defineBenchmark('Costs that grow with the history of a store', OPTIONS, run, NOTES);
 
 async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   const { segmentBytes, writtenBy = settings.checkout, cache } = settings;

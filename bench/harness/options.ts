@@ -93,12 +93,14 @@ export function defineBenchmark<Declared extends Options>(
   summary: string,
   declared: Declared,
   run: (settings: Settings<Declared>) => Promise<void>,
+  notes?: string,
 ): Benchmark {
   const options: Options = { ...declared, ...SHARED };
   const lines = Object.entries(options).map(
     ([name, { about, fallback }]) =>
       `  --${flagOf(name).padEnd(17)}${about}${fallback === undefined ? '' : ` (default: ${fallback})`}`,
   );
+  if (notes !== undefined) lines.push('', notes);
   return { summary, help: lines.join('\n'), run: (args) => run(parseOptions(options, args) as Settings<Declared>) };
 }
 

@@ -50,7 +50,7 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    * this size. Default: 0.
    */
   readonly aggregateCacheBytes?: number | undefined;
-  /** How long a call may take, retries included. Default: 30 s. */
+  /** How long a call may take, retries included. A read can wait longer for an index build. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
   /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
   readonly connectTimeoutMs?: number | undefined;

@@ -118,7 +118,7 @@ async function dryRun(folder: MemberFolder): Promise<RecoveredGroup> {
     throw new FlotillaError(
       cause instanceof FlotillaError ? cause.code : 'INTERNAL',
       `cannot migrate ${folder.path} from release 0.1.0a: ${messageOf(cause)}. No data was changed; see ` +
-        'docs/operations/upgrading-older-releases.md',
+        'docs/operations/upgrading.md',
       { cause },
     );
   } finally {

@@ -275,10 +275,9 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
 for (const [name, check] of Object.entries(CHECKS)) test(`the ${name} benchmark reports its figures`, check);
 
-test('the runner, the manual and these tests list the same benchmarks', async () => {
+test('the runner and these tests list the same benchmarks', async () => {
   const { stdout } = await start('--help').result();
   assert.deepEqual(stdout.match(/(?<=^ {2})\S+/gm), Object.keys(CHECKS));
-  assert.deepEqual(read(ROOT, 'docs/reference/benchmarks.md').match(/(?<=^\| `)[a-z-]+/gm), Object.keys(CHECKS));
 });
 
 test('every command in the manual is accepted, and refuses a port that is in use', async (context) => {

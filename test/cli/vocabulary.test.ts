@@ -110,9 +110,9 @@ test('help shows one spelling of each verb and flag', async () => {
   assert.match(await helpOf('group parked list'), /-n, --namespace <glob> +select.*Connection:.*API_KEY/s);
 });
 
-test('the compatibility page lists every hidden verb and flag', async () => {
-  const page = readFileSync('docs/reference/compatibility.md', 'utf8');
-  const section = page.slice(page.indexOf('## Hidden spellings'), page.indexOf('## Older gRPC clients'));
+test('the CLI reference lists every hidden verb and flag', async () => {
+  const page = readFileSync('docs/reference/cli.md', 'utf8');
+  const section = page.slice(page.indexOf('## Hidden spellings'));
   const hiddenIn = (command: Command): unknown[] => [
     ...command.aliases(),
     ...command.options.filter(({ hidden }) => hidden).map(({ long }) => long),

@@ -37,7 +37,31 @@ const OPTIONS = {
 };
 const CHECK_LIMIT_MS = 120_000;
 
-export const benchmark = defineBenchmark("The operator's tasks on an aged cluster under load", OPTIONS, run);
+const NOTES = `Three nodes serve 20 keyed commands per second, a projection and a worker during each task:
+  upgrade     a rolling upgrade from --written-by, until all indexes are converted
+  failover    kill the leader, wait for a command (failoverMs), and start the node again
+  lose-index  kill the leader, delete its index, and start it, until the index is rebuilt
+  replace     replace a follower with an empty node, until it votes and has its index
+  backup      turn on continuous backup, until the bucket has all events (needs rclone)
+  restore     kill all nodes and restore one, until the new cluster is backed up
+  grow        add two nodes to the restored one
+  migrate     add a tag to a third of the events, until all nodes have indexed it
+  repair      flip a bit in one of the leader's sealed segments, and read its events
+
+Each task prints one line:
+  wallMs      its duration; fields such as readyMs give the time at which a step ended
+  cpuMs       the total CPU time of the nodes and the CLI
+  peakMiB     the highest resident memory of a node or the CLI
+  stallMs     the longest block of a node's event loop, without waits for a CPU or the disk; 0 below 25 ms
+  problems    empty if every acknowledged command is stored once on every node, and was handled
+
+After a failed command or a problem, the benchmark continues and exits with code 1.
+
+Examples:
+  npm run bench -- operations --commands 2000000 --written-by ../before --directory ../large --tasks upgrade
+  npm run bench -- operations --directory ../large --tasks backup,restore,grow`;
+
+export const benchmark = defineBenchmark("The operator's tasks on an aged cluster under load", OPTIONS, run, NOTES);
 
 async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   await requireFree(settings.port);

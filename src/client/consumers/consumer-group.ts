@@ -36,7 +36,7 @@ import { type FailureKind, Worker, type WorkerOptions } from './worker.js';
 const GROUP = proto.GroupServiceDefinition;
 
 export interface RunOptions<Out = Event, In = EventInput> {
-  /** The maximum number of concurrent handler calls. Default: 16. */
+  /** The maximum number of concurrent handler calls, up to 1,000. Default: 16. */
   readonly concurrency?: number | undefined;
   /** Stops the worker: it starts no more handlers and waits for the running ones. */
   readonly signal?: AbortSignal | undefined;

@@ -6,7 +6,7 @@ import type { WorkerOptions } from './worker.js';
 export interface LoopOptions {
   /**
    * The number of additional events to buffer. A buffered event's timeout does not run, and waiting does not count as
-   * an attempt. Default: 1.
+   * an attempt. Up to 999, and ignored under a rate limit. Default: 1.
    */
   readonly prefetch?: number | undefined;
   /** Aborting this signal ends the loop when the next event is requested. */

@@ -52,7 +52,10 @@ export interface GroupInfo extends FilterInfo {
   readonly missedGlobs: readonly string[];
   /** The number of events currently parked. */
   readonly parked: number;
-  /** The number of events that retention deleted before they were settled. */
+  /**
+   * The number of events that retention deleted before they were settled. If the leader could not read them first, as
+   * after a very large deletion or a leader change, it can include events that did not match or were settled.
+   */
   readonly skipped: number;
   readonly order: 'namespace' | 'all' | 'none';
   /** The ordering keys, if the order `namespace` has any. */

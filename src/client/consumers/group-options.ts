@@ -39,7 +39,8 @@ export type OrderKey = string | { readonly tag?: string | undefined; readonly na
 export interface GroupChanges extends FilterOptions {
   /**
    * `namespace` (default) delivers each namespace's events one at a time. `all` delivers one event at a time in stream
-   * order. `none` delivers concurrently in any order. `entity` uses the keys of a typed client's definitions.
+   * order. `none` delivers concurrently in any order. `entity` uses the keys of a typed client's definitions,
+   * and is that client's default.
    */
   readonly order?: 'namespace' | 'all' | 'none' | 'entity' | undefined;
   /**
@@ -54,14 +55,17 @@ export interface GroupChanges extends FilterOptions {
   readonly ackTimeoutMs?: number | undefined;
   /** An event is parked after this many failed deliveries. Default: 20. */
   readonly maxDeliveries?: number | undefined;
-  /** The first retry delay (default: 1 s). It doubles with each attempt, up to `backoffMaxMs` (5 min). */
+  /** The first retry delay, which doubles with each attempt. Default: 1 s. */
   readonly backoffMs?: number | undefined;
+  /** The longest retry delay. Default: 5 min. */
   readonly backoffMaxMs?: number | undefined;
-  /** The limit on unsettled events per group (default and maximum: 65,536). The per-consumer default is 1,000. */
+  /** The limit on unsettled events of all consumers together. Default and maximum: 65,536. */
   readonly maxInFlight?: number | undefined;
+  /** The limit on unsettled events of one consumer. All HTTP workers count as one. Default and maximum: 1,000. */
   readonly maxInFlightPerMember?: number | undefined;
   /**
    * Limits how many handlers start in any period, across all workers and including retries. `null` removes the limit.
+   * `max` can be up to 1,000,000.
    *
    * @example
    * client.group('mail', { rateLimit: { max: 2, perMs: 1000 } });
@@ -73,7 +77,7 @@ export interface GroupChanges extends FilterOptions {
 
 /** A consumer group's settings, and how to treat a consumer group that exists already. */
 export interface GroupOptions extends GroupChanges {
-  /** The start position of a new consumer group. Default: `beginning`. */
+  /** Where a new consumer group starts: `'beginning'` (default), `'end'`, `{ after: id }` or `{ since: time }`. */
   readonly start?: GroupStart | undefined;
   /** Adds the filter's namespaces to the stored filter, which keeps its other namespaces. The position is kept. */
   readonly growFilter?: boolean | undefined;

@@ -9,21 +9,40 @@ interface Entry {
   readonly events?: number;
 }
 
+const CHANGE_CODES = [
+  /** The template was not recorded. */
+  'DEFINITION_ADDED',
+  /** A parameter has another name. */
+  'TEMPLATE_CHANGED',
+  /** `version` or `compatibleSince` differs. */
+  'VERSION_CHANGED',
+  /** The schema differs within one version. Reported for Valibot and for libraries with Standard JSON Schema. */
+  'SCHEMA_CHANGED',
+  /** `type` differs. */
+  'TYPE_CHANGED',
+  /** `orderBy` differs. */
+  'ORDER_CHANGED',
+  /** The tag is new. `events` counts the stored events that get it. */
+  'TAG_ADDED',
+  /** The tag is no longer derived. Stored events keep it. */
+  'TAG_REMOVED',
+  /** Stored events lack a recorded tag, because of an old writer, an interrupted migration or a changed function. */
+  'TAG_MISSING',
+] as const;
+
 /** A difference between a definition and the stream. */
 export interface MigrationChange extends Entry {
-  readonly code:
-    | 'DEFINITION_ADDED'
-    | 'TEMPLATE_CHANGED'
-    | 'VERSION_CHANGED'
-    | 'SCHEMA_CHANGED'
-    | 'TYPE_CHANGED'
-    | 'ORDER_CHANGED'
-    | 'TAG_ADDED'
-    | 'TAG_REMOVED'
-    | 'TAG_MISSING';
+  readonly code: (typeof CHANGE_CODES)[number];
 }
 
-export const PROBLEM_CODES = ['INVALID_EVENTS', 'INVALID_TAGS', 'TYPE_IN_USE'] as const;
+export const PROBLEM_CODES = [
+  /** Stored events fail the schema or an upcast. */
+  'INVALID_EVENTS',
+  /** For a stored event, `tags` throws, or returns invalid tags, too many, or different ones on each call. */
+  'INVALID_TAGS',
+  /** The type changes, but a consumer, channel or webhook that the caller can list selects only the old one. */
+  'TYPE_IN_USE',
+] as const;
 
 /** A change that would break stored events or running consumers. */
 export interface MigrationProblem extends Entry {

@@ -22,7 +22,9 @@ let page: Page;
 let authorization = '';
 
 function configuration(): string {
-  const [location = '', tls = ''] = blocksOf('operations/reverse-proxy.md', node).map(({ text }) => text);
+  const [location = '', tls = ''] = blocksOf('operations/hosting.md#run-behind-a-reverse-proxy', node).map(
+    ({ text }) => text,
+  );
   return `
       server {
         listen ${host};

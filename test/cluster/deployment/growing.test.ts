@@ -25,7 +25,7 @@ test('an embedded store grows into a secured cluster that outlives its first nod
 
   const ports = await freePorts(3);
   const options = { cwd, env: { PATH: `${cwd}:${process.env['PATH']}`, NODE_EXTRA_CA_CERTS: '' } };
-  const [backup, ...blocks] = blocksOf('operations/growing.md', { address: '127.0.0.1:3000' });
+  const [backup, ...blocks] = blocksOf('operations/membership.md#grow-into-a-cluster', { address: '127.0.0.1:3000' });
   await stdoutOf(new CommandProcess(process.execPath, ['--input-type=module', '--eval', backup.text], options));
   assert.ok(existsSync(join(cwd, 'backup/orders/manifest')));
   const nodes: CommandProcess[] = [];

@@ -27,11 +27,11 @@ const [grpcPort, platformPort, publicPort] = await freePorts(3);
 const host = `127.0.0.1:${publicPort}`;
 const certificate = join(folder, 'fullchain.pem');
 const PASSWORD = 'a long password';
-const block = (page: string, words: string): string =>
-  blocksOf(`operations/${page}.md`, { address: `127.0.0.1:${platformPort - 1000}` }).find(({ text }) =>
+const block = (words: string): string =>
+  blocksOf('operations/hosting.md', { address: `127.0.0.1:${platformPort - 1000}` }).find(({ text }) =>
     text.includes(words),
   ).text;
-const documented = block('hosting', 'BEHIND_PROXY')
+const documented = block('BEHIND_PROXY')
   .replace(/<.*keygen>/, ClusterKey.generate().text)
   .replace(/<.*password>/, PASSWORD)
   .replace('/data', join(folder, 'data'));
@@ -58,12 +58,12 @@ before(async () => {
   const files = ['-out', certificate, '-keyout', join(folder, 'privkey.pem')];
   await outputOf('openssl', ...request, '-addext', 'subjectAltName=IP:127.0.0.1', ...files);
   ca = readFileSync(certificate, 'utf8');
-  const server = block('reverse-proxy', 'grpc_pass').replace('listen 443', `listen ${host}`);
+  const server = block('grpc_pass').replace('listen 443', `listen ${host}`);
   const nginx = startNginx(folder, server.replaceAll('/etc/flotilla', folder));
   node = startFlotilla([], { env: variables });
   const state = () => node.stdout + node.stderr + nginx.stderr;
   await until('the node is ready', async () => (await statusOf('/readyz').catch(String)) === 200, { state });
-  const script = block('hosting', '/v1/keys').replaceAll('events.example.com', host);
+  const script = block('/v1/keys').replaceAll('events.example.com', host);
   const env = { PASSWORD, CURL_CA_BUNDLE: certificate };
   created = JSON.parse(await stdoutOf(new CommandProcess('sh', ['-ec', script], { env })));
 });
@@ -74,7 +74,7 @@ after(async () => {
 
 test('a client and the CLI need only FLOTILLA_URL', async () => {
   assert.equal(created.url, `flotillas://${created.secret}@${host}?discover=false`);
-  const program = ['--input-type=module', '--eval', block('hosting', 'new FlotillaClient')];
+  const program = ['--input-type=module', '--eval', block('new FlotillaClient')];
   await stdoutOf(new CommandProcess(process.execPath, program, withUrl()));
   assert.match(await stdoutOf(startFlotilla(['consume', '--group', 'billing', '--limit', '1'], withUrl())), /a teapot/);
 });
