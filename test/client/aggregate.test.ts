@@ -5,7 +5,7 @@ import { packBody, proto } from '../../src/wire/index.js';
 import { clientOf, cluster, code, only } from '../support/fakes/fake-cluster.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 
-const { LOCAL, UNSPECIFIED: DEFAULT, CONFIRMED } = proto.Consistency;
+const { LOCAL, CONFIRMED } = proto.Consistency;
 const EVENT = { namespace: '/counter/added', data: Buffer.alloc(0) };
 
 /** Creates a counter aggregate at 0 whose client has already contacted the node. */
@@ -68,15 +68,37 @@ for (const [outcome, refuse] of Object.entries(DECLINING_COMMANDS))
     addElsewhere();
     const receipt = await counter.change((count) => (count === 0 ? refuse() : [EVENT]));
     assert.equal(receipt?.eventId.counter, 2);
-    assert.deepEqual(reads(), [LOCAL, DEFAULT]);
+    assert.deepEqual(reads(), [LOCAL, CONFIRMED]);
   });
+
+for (const refusal of ['SCHEMA_VIOLATION', 'PERMISSION_DENIED', 'LIMIT_REACHED'] as const)
+  test(`a command fails with ${refusal} only if it decided on the current state`, async () => {
+    const { node, counter, addElsewhere } = await start();
+    node.staleLog = new FakeLog();
+    node.onBatch = () => ({ failure: { code: refusal } });
+    addElsewhere();
+    assert.equal(await counter.change((count) => (count === 0 ? [EVENT] : [])), undefined);
+    await assert.rejects(
+      counter.change(() => [EVENT]),
+      code(refusal),
+    );
+  });
+
+test('a command acknowledges its delivery only after a confirmed read', async () => {
+  const { counter, reads } = await start();
+  const seen: unknown[] = [];
+  const acknowledge = async () => void seen.push(reads());
+  const delivery = { attempt: 1, acknowledge, origin: { stream: 'default', eventId: '' } };
+  await counter.change(() => [], { delivery });
+  assert.deepEqual(seen, [[LOCAL, CONFIRMED]]);
+});
 
 test('if a command returns no events, a confirmed read checks its state, and it is not run again', async (context) => {
   const { counter, reads } = await start();
   const decide = context.mock.fn(() => []);
   assert.equal(await counter.change(decide), undefined);
   assert.equal(decide.mock.callCount(), 1);
-  assert.deepEqual(reads(), [LOCAL, DEFAULT]);
+  assert.deepEqual(reads(), [LOCAL, CONFIRMED]);
 });
 
 test('after a conflict, a command reloads its state with a confirmed read', async () => {

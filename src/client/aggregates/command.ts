@@ -13,8 +13,8 @@ import type { Receipt } from '../produce/receipt.js';
 import { tracedEventsOf } from '../tracing/send-span.js';
 import { Contender } from './contention.js';
 import { positionOf } from './history.js';
-import type { HistoryReader, Reading } from './history-reader.js';
-import { AggregateLoad } from './load.js';
+import type { HistoryReader } from './history-reader.js';
+import { AggregateLoad, type CommandConsistency } from './load.js';
 import { checkNewEvents } from './model.js';
 import { checkSameCommand } from './reused-key.js';
 import type { Handover } from './shared-state.js';
@@ -73,6 +73,8 @@ const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'SCHEMA_VIOLATION',
   'MESSAGE_TOO_LARGE',
   'SEQUENCE_REUSED',
+  'PERMISSION_DENIED',
+  'LIMIT_REACHED',
 ]);
 
 /** One in this many reloads is confirmed, in case the node that serves them is no longer the leader. */
@@ -216,7 +218,7 @@ export class Command<In> {
     }
     const narrow = this.loads.filter((load) => !load.covers(events));
     if (narrow.length > 0) {
-      await refresh(narrow, undefined);
+      await refresh(narrow, 'confirmed');
       return { kind: 'outdated' };
     }
     let receipt: Receipt;
@@ -326,7 +328,7 @@ export class Command<In> {
     const isConfirmed = () => loads.every(({ origin }) => origin === 'quorum') && isOneMoment(loads);
     const decidedOn = this.positions;
     while (!isConfirmed()) {
-      await refresh(loads, undefined);
+      await refresh(loads, 'confirmed');
       const [endId = ''] = loads.map(({ history }) => history.endId).sort();
       for (const load of loads) load.rewind(endId);
     }
@@ -388,9 +390,6 @@ function isOneMoment(loads: readonly AggregateLoad<unknown>[]): boolean {
 }
 
 /** Returns whether any of the aggregates has changed. */
-async function refresh(
-  loads: readonly AggregateLoad<unknown>[],
-  consistency: Reading['consistency'],
-): Promise<boolean> {
+async function refresh(loads: readonly AggregateLoad<unknown>[], consistency: CommandConsistency): Promise<boolean> {
   return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
 }

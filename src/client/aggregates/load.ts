@@ -22,6 +22,9 @@ export interface Loaded<State> {
   readonly position: string;
 }
 
+/** A command never makes a default read, which falls back to the node's own events if it reaches no majority. */
+export type CommandConsistency = NonNullable<Reading['consistency']>;
+
 /** Whether a condition detects every change. Before cluster version 5, it misses those of retention. */
 function isVerifiable({ selector, erasureGeneration }: History): boolean {
   return selector.isExact && erasureGeneration !== undefined;
@@ -34,7 +37,7 @@ function needsRead({ readsFirst, history }: CachedHistory): boolean {
 /** One call's view of an aggregate. It holds the history, and never returns the same state object twice. */
 export class AggregateLoad<State> {
   /**
-   * Where the history came from. `cache` was not checked with any node, and `local` was read without a quorum. Both may
+   * Where the history came from. `cache` was not checked with any node, and `local` required no quorum. Both may
    * be stale.
    */
   origin: 'cache' | 'local' | 'quorum' = 'quorum';
@@ -123,13 +126,13 @@ export class AggregateLoad<State> {
     if (!mustRead && this.history.endId >= minId) return;
     // The client's first read is not local, because it pins the stream's incarnation, which a stale node might get
     // wrong.
-    await this.update(first === '' ? undefined : 'local');
+    await this.update(first === '' ? 'confirmed' : 'local');
     const { endId } = this.history;
-    if (this.origin === 'local' && (endId < lastAcknowledgedId || endId < minId)) await this.update(undefined);
+    if (this.origin === 'local' && (endId < lastAcknowledgedId || endId < minId)) await this.update('confirmed');
   }
 
   /** Reads any new events, and returns whether a decision based on the earlier history is outdated. */
-  async refresh(consistency: Reading['consistency']): Promise<boolean> {
+  async refresh(consistency: CommandConsistency): Promise<boolean> {
     const earlier = this.history;
     await this.update(consistency);
     return !isSame(this.history, earlier);
@@ -218,7 +221,7 @@ export class AggregateLoad<State> {
       this.isCacheable = replayed.isKept;
     } else if (earlier !== undefined) this.advance(earlier, history);
     this.current = history;
-    this.origin = consistency === 'local' ? 'local' : 'quorum';
+    this.origin = consistency === 'confirmed' ? 'quorum' : 'local';
     this.store(earlier !== undefined && history.lastCounter > earlier.lastCounter ? 'events' : 'nothing');
   }
 

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { withTestCluster } from '../../support/in-memory.js';
+import { captureWarnings } from '../../support/warnings.js';
+
+const namespace = '/access/ann';
+const accessOf = (client: FlotillaClient, options = {}) =>
+  client.aggregate(namespace, false, (_, { type }) => type === 'granted', options);
+const revoke = (isGranted: boolean) => (isGranted ? [{ namespace, type: 'revoked' }] : []);
+
+test('on a node that is cut off, a command fails with NO_LEADER, and a load still succeeds', (context) =>
+  withTestCluster({ nodes: 3 }, async (cluster) => {
+    const warnings = captureWarnings(context);
+    const connect = (options = {}) => cluster.connect({ timeoutMs: 5000, ...options });
+    const [writer, other, caching] = [connect(), connect(), connect({ aggregateCacheBytes: 1 << 20 })];
+    await cluster.client.produce({ namespace, type: 'revoked' });
+    for (const client of [other, caching]) await accessOf(client).read();
+    const before = await accessOf(cluster.client).load();
+    await cluster.partition([3]);
+    const granted = await accessOf(cluster.client).change(() => [{ namespace, type: 'granted' }]);
+    await writer.produce({ namespace, type: 'granted' });
+    await cluster.kill(1);
+    await cluster.kill(2);
+
+    const commands = {
+      'after its own write': accessOf(writer).change(revoke),
+      "after another client's write": accessOf(other).change(revoke),
+      'as the first call': accessOf(connect()).change(revoke),
+      'from the cache': accessOf(caching).change(revoke),
+      'with snapshots': accessOf(other, { snapshot: { name: 'access', version: 1, every: 1 } }).change(revoke),
+      'with a key': accessOf(other).change(revoke, { idempotencyKey: 'revoke:ann' }),
+      'with an old position': accessOf(other).change(revoke, { expectPosition: before.position }),
+      'with a new position': accessOf(other).change(revoke, { expectPosition: granted?.position }),
+      'that throws': accessOf(other).change(() => assert.fail('access is not granted')),
+      'on two aggregates': other.change({ a: accessOf(other), b: accessOf(caching) }, ({ a }) => revoke(a)),
+    };
+    await Promise.all([
+      ...Object.entries(commands).map(([name, command]) => assert.rejects(command, { code: 'NO_LEADER' }, name)),
+      accessOf(cluster.client)
+        .load()
+        .then((loaded) => assert.deepEqual(loaded, before)),
+    ]);
+    assert.match(warnings.join(), /without a majority/);
+  })());
