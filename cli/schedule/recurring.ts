@@ -37,7 +37,8 @@ const SET_HELP = `The flags replace all settings. The next run moves only if the
 
 Examples:
   $ flotilla recurring set nightly --cron '30 2 * * *' --time-zone Europe/Berlin -n /due
-  $ flotilla recurring set poll --every 5m -n /feeds/due`;
+  $ flotilla recurring set poll --every 5m -n /feeds/due
+  $ flotilla recurring set poll --every 10m -n /feeds/due --keep-owner`;
 
 function setCommand(): Command {
   const run = async (settings: Settings, name: string): Promise<void> => {
@@ -49,6 +50,7 @@ function setCommand(): Command {
       .option('--cron <expression>', 'minute, hour, day, month and weekday')
       .option('--time-zone <zone>', 'IANA time zone of --cron (default: UTC)')
       .option('--every <duration>', 'fixed interval of at least 1s, instead of --cron')
+      .option('--keep-owner', 'change an existing schedule without taking it over')
       .option('-n, --namespace <namespace>', 'namespace of the event')
       .option('-d, --data <text>', 'event data (default: none)'),
   );
@@ -61,7 +63,8 @@ function scheduleOf(settings: Settings): RecurringOptions {
   if (everyMs !== undefined && (cron ?? timeZone) !== undefined)
     settings.reject('every', 'cannot be combined with --cron or --time-zone');
   const namespace = settings.text('namespace') ?? settings.missing('namespace');
-  return { cron, timeZone, everyMs, event: { namespace, data: settings.text('data'), ...attributesOf(settings) } };
+  const event = { namespace, data: settings.text('data'), ...attributesOf(settings) };
+  return { cron, timeZone, everyMs, event, keepOwner: settings.flag('keep-owner') };
 }
 
 function listCommand(): Command {

@@ -207,6 +207,11 @@ export const WARNINGS = {
     cause: "An account's recurring schedules in a stream append more than its rate limit, which does not slow them.",
     remedy: 'Run them less often, or set them with an account that has a higher limit.',
   },
+  FLOTILLA_SCHEDULE_TAKEN_OVER: {
+    cause: 'The caller now owns a recurring schedule, and its previous owner can no longer change it.',
+    remedy:
+      'Delete the schedule, and let that owner set it again. For later changes, use `keepOwner` (`--keep-owner`).',
+  },
   FLOTILLA_SCHEMA_KEYWORD: {
     cause: 'A JSON Schema has an unknown keyword that is close to a known one, such as `requried`. It has no effect.',
     remedy: 'Correct the keyword. If it is your own annotation, prefix it with `x-`.',

@@ -9,6 +9,7 @@ import {
   untimedEventToJson,
 } from '../wire/index.js';
 import { checkText } from './arguments.js';
+import { isTooOld } from './connection/active-version.js';
 import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
@@ -31,10 +32,15 @@ export interface RecurringOptions<Input = EventInput> {
   /** A fixed interval of at least 1,000 ms. The first run is one interval from now. */
   readonly everyMs?: number | undefined;
   readonly event: Input;
+  /**
+   * Changes an existing schedule without taking it over, so that its application can still set it. The caller also
+   * needs `manage`, and the owner must be allowed to append the event. Nodes before 0.6.0 cause UPGRADE_NEEDED.
+   */
+  readonly keepOwner?: boolean | undefined;
 }
 
 /** The settings and the progress of a recurring schedule. */
-export interface RecurringInfo extends Omit<RecurringOptions, 'event'> {
+export interface RecurringInfo extends Omit<RecurringOptions, 'event' | 'keepOwner'> {
   readonly name: string;
   /** The event in its JSON form. Undefined if it was erased. */
   readonly event: UntimedEventJson | undefined;
@@ -51,9 +57,12 @@ export interface RecurringInfo extends Omit<RecurringOptions, 'event'> {
 
 /** Every unknown key is refused, because an ignored `tz` or `endDate` would run the job at the wrong times. */
 const checkSchedule = optionsCheck<RecurringOptions>(
-  { cron: 'string', timeZone: 'string', everyMs: 'any', event: 'any' },
+  { cron: 'string', timeZone: 'string', everyMs: 'any', event: 'any', keepOwner: 'boolean' },
   { echoed: ['name', 'owner', 'pausedReason', 'nextRunAt', 'lastRunAt', 'lastEventId'], refused: /^/ },
 );
+
+/** If `keepOwner` were ignored in the wrong argument, the call would take the schedule over. */
+const checkSetOptions = optionsCheck<CallOptions>({ signal: 'signal' }, { refused: /^keepOwner$/ });
 
 /** A named schedule that appends an event exactly once per occurrence. */
 export class RecurringSchedule<Input = EventInput> {
@@ -73,7 +82,7 @@ export class RecurringSchedule<Input = EventInput> {
   /**
    * Creates or replaces the schedule, and makes the caller its owner. The next run moves only if the timing changes, so
    * an application can call this at every start. If the owner has `manage` and the caller does not, the owner stays,
-   * and a change rejects with PERMISSION_DENIED.
+   * and a change rejects with PERMISSION_DENIED. To change another account's schedule, use `keepOwner`.
    *
    * @example
    * await client.recurring('nightly').set({ cron: '30 2 * * *', event: { namespace: '/reports/due' } });
@@ -86,8 +95,10 @@ export class RecurringSchedule<Input = EventInput> {
     );
     if (schedule?.event === undefined) throw invalidArgument('event: is required');
     const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
-    const signal = signalOf(options);
-    const response = await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
+    const signal = signalOf(options, checkSetOptions);
+    const response = schedule.keepOwner
+      ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal }).catch(explainOldNode)
+      : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
     emitWarnings(request, response);
     return infoOf(response);
   }
@@ -166,11 +177,23 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
   });
 }
 
-function emitWarnings(request: proto.SetRecurringRequest, response: proto.SetRecurringResponse): void {
+function explainOldNode(cause: unknown): never {
+  if (!(cause instanceof FlotillaError && isTooOld(cause))) throw cause;
+  throw new FlotillaError('UPGRADE_NEEDED', 'keeping the owner needs nodes of 0.6.0 or later; upgrade them', { cause });
+}
+
+function emitWarnings(request: proto.SetRecurringRequest, response: Partial<proto.SetRecurringResponse>): void {
   const { stream, name } = request;
-  const { cronWarning, rateWarning, previousTimeZone: previous } = response;
+  const { cronWarning, rateWarning, lockedOutOwner, previousTimeZone: previous } = response;
   if (cronWarning) warnOnce('FLOTILLA_AMBIGUOUS_CRON', `schedule "${name}" in stream ${stream}: ${cronWarning}`);
   if (rateWarning) warnOnce('FLOTILLA_SCHEDULE_RATE', `in stream ${stream}, ${rateWarning}`);
+  if (lockedOutOwner)
+    warnOnce(
+      'FLOTILLA_SCHEDULE_TAKEN_OVER',
+      `${lockedOutOwner} can no longer change the schedule "${name}" in stream ${stream}, so its set() may fail; ` +
+        'to hand the schedule back, delete it and let that owner set it again; ' +
+        'to change a schedule without taking it over, use --keep-owner (keepOwner)',
+    );
   if (!resetsTimeZone(request, previous)) return;
   warnOnce(
     'FLOTILLA_TIME_ZONE_RESET',

@@ -6,13 +6,8 @@ import { newEventFromProto, newEventToProto, type proto, receiptToProto } from '
 /** Implements proto/flotilla/v1/recurring_service.proto. */
 export function recurringHandlers({ recurring }: Service): Handlers<typeof proto.RecurringServiceDefinition> {
   return {
-    setRecurring: async ({ stream, name, cron, timeZone, everyMs, event }, { caller }) => {
-      const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
-      const request = { stream, name, ...timing, event: event && newEventFromProto(event, 'event') };
-      const status = await recurring.set(caller, request);
-      const { previousTimeZone = '', cronWarning = '', rateWarning = '' } = status;
-      return { schedule: toProto(status), previousTimeZone, cronWarning, rateWarning };
-    },
+    setRecurring: async (request, { caller }) => resultToProto(await recurring.set(caller, fromProto(request))),
+    changeRecurring: async (request, { caller }) => resultToProto(await recurring.change(caller, fromProto(request))),
     getRecurring: async (request, { caller }) => ({ schedule: toProto(await recurring.show(caller, request)) }),
     listRecurring: async ({ stream, ...page }, { caller }) => {
       const { items, next } = pageOf(await recurring.list(caller, { stream }), page);
@@ -25,6 +20,16 @@ export function recurringHandlers({ recurring }: Service): Handlers<typeof proto
     }),
     deleteRecurring: (request, { caller }) => recurring.delete(caller, request).then(() => ({})),
   };
+}
+
+function fromProto({ stream, name, cron, timeZone, everyMs, event }: proto.SetRecurringRequest) {
+  const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
+  return { stream, name, ...timing, event: event && newEventFromProto(event, 'event') };
+}
+
+function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {
+  const { previousTimeZone = '', cronWarning = '', rateWarning = '', lockedOutOwner = '' } = result;
+  return { schedule: toProto(result), previousTimeZone, cronWarning, rateWarning, lockedOutOwner };
 }
 
 function toProto(status: RecurringStatus): proto.RecurringSchedule {

@@ -170,6 +170,18 @@ export const OPERATIONS = {
     requires: [FEATURES.recurring],
     audit: true,
   },
+  // Not a field of setRecurring, which a node before 0.6.0 would ignore. The handler also requires manage.
+  changeRecurring: {
+    rpc: 'RecurringService/ChangeRecurring',
+    relayName: 'recurring.change',
+    permission: 'append',
+    scoped: true,
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'idempotent',
+    requires: [FEATURES.recurring],
+    audit: true,
+  },
   getRecurring: {
     rpc: 'RecurringService/GetRecurring',
     relayName: 'recurring.get',

@@ -341,6 +341,7 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   for (const method of ['listImports', 'listImportRanges', 'deleteImport']) await node.call(method, { name: 'old' });
   const name = 'nightly';
   await node.call('setRecurring', { name, cron: '@yearly', event: newEvent(node, { namespace: '/due' }) });
+  await node.call('changeRecurring', { name, cron: '@yearly', event: newEvent(node, { namespace: '/due' }) });
   for (const verb of ['trigger', 'pause', 'get']) await node.call(`${verb}Recurring`, { name });
   await node.call('listRecurring');
   const appender = { ...ADMIN, permissions: [{ actions: ['append'], streams: [], namespaces: [] }] };

@@ -64,6 +64,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   GetScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
   CancelScheduledRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
   SetRecurringRequest: { target: 'stream', checked: 'name event', stored: 'cron time_zone every_ms' },
+  ChangeRecurringRequest: { target: 'stream', checked: 'name event', stored: 'cron time_zone every_ms' },
   ListRecurringRequest: { target: 'stream', narrows: 'limit after' },
   GetRecurringRequest: { target: 'stream', checked: 'name' },
   PauseRecurringRequest: { target: 'stream', checked: 'name' },
@@ -297,6 +298,6 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'WebhookService/SetWebhook': { unrestricted: 'uniqueIds' },
   'ProjectionService/ListProjections': { narrows: 'limit after' },
   'ProjectionService/ResetProjection': { stored: 'history' },
-  'RecurringService/SetRecurring': { stored: 'dataBase64' },
+  'RecurringService/SetRecurring': { checked: 'keepOwner', stored: 'dataBase64' },
   'ScheduleService/ListScheduled': { checked: 'glob', narrows: 'type tag' },
 };

@@ -18,7 +18,7 @@ const PERMISSIONS = {
   peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
   monitor: 'getActivity getBackupStatus getDiagnostics getDiskUsage getNodeReport getStatus surveyBackup',
   'append, scoped': `append appendToImport cancelScheduled findReceipt listImports openProducer produce publish
-    deleteRecurring pauseRecurring resumeRecurring setRecurring triggerRecurring`,
+    changeRecurring deleteRecurring pauseRecurring resumeRecurring setRecurring triggerRecurring`,
   read: 'getChannel getReplicaLag getStream listChannels',
   'read, any group': 'listStreams',
   'read, scoped': `getEvent getProjection getScheduled listDefinitions listNamespaces listProjections listScheduled read

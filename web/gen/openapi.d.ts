@@ -4659,6 +4659,7 @@ export interface operations {
                     cron?: string;
                     timeZone?: string;
                     everyMs?: number;
+                    keepOwner?: boolean;
                     event: {
                         namespace: string;
                         type?: string;

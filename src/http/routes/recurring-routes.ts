@@ -24,12 +24,17 @@ const SCHEDULE = {
       type: 'integer',
       description: `alternative to cron: an interval of at least ${LIMITS.recurringEveryMsMin} ms`,
     },
+    keepOwner: { type: 'boolean', description: 'change an existing schedule without taking it over; needs manage' },
     // The event is parsed from the body's text, which keeps large numbers in its data exact.
     event: { ...NEW_UNTIMED_EVENT, parse: (value: unknown) => value },
   },
   required: ['event'],
   examples: [{ cron: '30 2 * * *', timeZone: 'Europe/Berlin', event: { namespace: '/reports/due' } }],
 } as const satisfies Schema;
+
+const LOCKED_OUT =
+  'the previous owner can no longer change the schedule; to hand it back, delete it and let that owner set it again; ' +
+  'to change a schedule without taking it over, use keepOwner';
 
 export function recurringRoutes({ recurring }: Service): Route[] {
   return [
@@ -55,7 +60,9 @@ export function recurringRoutes({ recurring }: Service): Route[] {
       async ({ caller, names, body, warn }) => {
         const { value, text } = await body.jsonWithText(SCHEDULE);
         const event = newEventFromJson(valueText(text, 'event') ?? '', 'event');
-        const result = await recurring.set(caller, { ...names, ...value, event });
+        const { keepOwner, ...timing } = value;
+        const result = await recurring[keepOwner ? 'change' : 'set'](caller, { ...names, ...timing, event });
+        if (result.lockedOutOwner !== undefined) warn(LOCKED_OUT);
         if (resetsTimeZone(value, result.previousTimeZone))
           warn('the time zone of the schedule changed to UTC; to restore it, set the schedule again with timeZone');
         warn(result.cronWarning);

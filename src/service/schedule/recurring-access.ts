@@ -1,10 +1,30 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, FlotillaError, knownPermission, type Permission, unrestricted } from '../../base/index.js';
+import {
+  type Action,
+  type Caller,
+  FlotillaError,
+  knownPermission,
+  type Permission,
+  unrestricted,
+} from '../../base/index.js';
 import type { RecurringSchedule } from '../../machine/stream/index.js';
-import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, findAccount, isSameAccount } from '../auth/account-ref.js';
+import {
+  type AccountRef,
+  accountOf,
+  accountRefOf,
+  CLUSTER_ACCOUNT,
+  findAccount,
+  isSameAccount,
+} from '../auth/account-ref.js';
 import { isPermitted, namespacesFor } from '../auth/authorize.js';
 import { requireCluster } from '../cluster/members.js';
 import type { StreamContext } from '../routing/dispatcher.js';
+
+/** `key:NAME` or `user:NAME`. Undefined for the cluster key. */
+export function ownerName(owner: AccountRef): string | undefined {
+  const account = accountOf(owner);
+  return account && `${account.kind}:${account.name}`;
+}
 
 /** Decides which of a stream's recurring schedules a caller may see and change. */
 export class RecurringAccess {
@@ -29,7 +49,9 @@ export class RecurringAccess {
     if (await this.isProtected(schedule))
       throw new FlotillaError(
         'PERMISSION_DENIED',
-        `changing recurring schedule "${schedule.name}" needs the manage permission, because its owner has it`,
+        `changing recurring schedule "${schedule.name}" needs the manage permission, because its owner has it: ` +
+          `${ownerName(schedule.owner) ?? 'the cluster key'} created it or took it over; to hand it back, an operator ` +
+          'deletes it, lets the application set it again, and makes later changes with --keep-owner (keepOwner)',
       );
   };
 
@@ -47,6 +69,34 @@ export class RecurringAccess {
     if (before !== undefined && (before.event || !isSameAccount(before.owner, this.account)))
       await this.requireControl(before);
     return this.account;
+  }
+
+  /** Authorizes a change that keeps the owner, and whose event has this namespace. */
+  async keptOwner(namespace: string, { name, owner, event }: RecurringSchedule): Promise<AccountRef> {
+    const { permissions } = this.context.caller;
+    const refusal = `cannot keep the owner of recurring schedule "${name}"`;
+    if (!this.manages(permissions, namespace) || !this.manages(permissions, event?.namespace))
+      throw new FlotillaError('PERMISSION_DENIED', `${refusal} without the manage permission`);
+    const granted = await this.permissionsOf(owner);
+    if (granted.length === 0)
+      throw new FlotillaError(
+        'CONDITION_FAILED',
+        `${refusal}: ${ownerName(owner)} was revoked; set it from another account`,
+      );
+    if (!this.allows(granted, 'append', namespace))
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        `${refusal}: ${ownerName(owner)} may not append to the event's namespace`,
+      );
+    return owner;
+  }
+
+  /** Whether `previous` still exists, but may not change a schedule with this owner and namespace. */
+  async locksOut(previous: AccountRef, owner: AccountRef, namespace: string): Promise<boolean> {
+    if (isSameAccount(previous, owner)) return false;
+    const granted = await this.permissionsOf(previous);
+    if (!this.allows(granted, 'append', namespace)) return granted.length > 0;
+    return !this.manages(granted, namespace) && this.manages(await this.permissionsOf(owner), namespace);
   }
 
   /** The number of reserves that the caller may fill. A manager of some namespaces leaves one for those of all. */
@@ -87,12 +137,16 @@ export class RecurringAccess {
     return findAccount(account, cluster.state)?.permissions ?? [];
   }
 
-  /** Without a namespace, the permissions must cover the whole stream. */
   private manages(permissions: readonly Permission[], namespace: string | undefined): boolean {
+    return this.allows(permissions, 'manage', namespace);
+  }
+
+  /** Without a namespace, the permissions must cover the whole stream. */
+  private allows(permissions: readonly Permission[], action: Action, namespace: string | undefined): boolean {
     const { streamName } = this.context;
     const holder: Caller = { principal: '', permissions };
-    if (!isPermitted(holder, 'manage', streamName)) return false;
-    const scope = namespacesFor(holder, 'manage', streamName);
+    if (!isPermitted(holder, action, streamName)) return false;
+    const scope = namespacesFor(holder, action, streamName);
     return scope === undefined || (namespace !== undefined && scope.matches(namespace));
   }
 }

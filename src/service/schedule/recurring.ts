@@ -17,12 +17,12 @@ import {
   type Stream,
   timingRefusalOf,
 } from '../../stream/index.js';
-import { accountOf, isSameAccount } from '../auth/account-ref.js';
+import { isSameAccount } from '../auth/account-ref.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
 import { requireWithin } from '../auth/authorize.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { RecurringAccess } from './recurring-access.js';
+import { ownerName, RecurringAccess } from './recurring-access.js';
 
 interface Named {
   readonly stream: string;
@@ -44,6 +44,8 @@ interface SetResult extends RecurringStatus {
   readonly previousTimeZone: string | undefined;
   readonly cronWarning: string | undefined;
   readonly rateWarning: string | undefined;
+  /** @internal */
+  readonly lockedOutOwner?: string | undefined;
 }
 
 type Control = 'pause' | 'resume' | 'delete';
@@ -62,6 +64,8 @@ export interface RecurringStatus extends Omit<RecurringDefinition, 'event'> {
 /** Manages recurring schedules. Permissions apply to the namespace of a schedule's event. */
 export class RecurringUseCases {
   readonly set: Call<SetRequest, SetResult>;
+  /** @internal Like `set`, but keeps the owner. */
+  readonly change: Call<SetRequest, SetResult>;
   readonly show: Call<Named, RecurringStatus>;
   readonly list: Call<{ readonly stream: string }, RecurringStatus[]>;
   readonly pause: Call<Named, void>;
@@ -70,10 +74,10 @@ export class RecurringUseCases {
   readonly trigger: Call<Named, Receipt>;
 
   constructor(dispatcher: Dispatcher, limits: EventLimits, isSecured: boolean) {
-    const set = dispatcher.register(OPERATIONS.setRecurring, (context, request: SetRequest & CallerFacts) =>
-      setSchedule(context, request, limits, isSecured),
-    );
-    this.set = metered(withCallerFacts(set));
+    const setter = (keepsOwner: boolean) => (context: StreamContext, request: SetRequest & CallerFacts) =>
+      setSchedule(context, request, { limits, isSecured, keepsOwner });
+    this.set = metered(withCallerFacts(dispatcher.register(OPERATIONS.setRecurring, setter(false))));
+    this.change = metered(dispatcher.register(OPERATIONS.changeRecurring, setter(true)));
     this.show = dispatcher.register(OPERATIONS.getRecurring, (context, request: Named) =>
       statusOf(context.stream, context.stream.recurring.get(targetOf(context, request))),
     );
@@ -124,8 +128,7 @@ function withCallerFacts<Request, Response>(call: Call<Request & CallerFacts, Re
 async function setSchedule(
   context: StreamContext,
   request: SetRequest & CallerFacts,
-  limits: EventLimits,
-  isSecured: boolean,
+  { limits, isSecured, keepsOwner }: { limits: EventLimits; isSecured: boolean; keepsOwner: boolean },
 ): Promise<SetResult> {
   const { stream, scope } = context;
   const target = targetOf(context, request);
@@ -135,11 +138,20 @@ async function setSchedule(
   checkNewEvent(event, limits, 'event');
   if (scope !== undefined) requireWithin(scope, [event.namespace]);
   const access = new RecurringAccess(context, isDelegated);
+  let lockedOutOwner: string | undefined;
   const { before, after } = await stream.recurring.set(
     target,
     { ...request, event },
     {
-      findOwner: (stored, isUnchanged) => access.ownerAfterSet(event.namespace, stored, isUnchanged),
+      findOwner: async (stored, isUnchanged) => {
+        if (keepsOwner) return await access.keptOwner(event.namespace, stream.recurring.get(target));
+        const owner = await access.ownerAfterSet(event.namespace, stored, isUnchanged);
+        // This lookup can fail, so it must precede the commit.
+        if (isSecured && stored && (await access.locksOut(stored.owner, owner, event.namespace)))
+          lockedOutOwner = ownerName(stored.owner);
+        return owner;
+      },
+      staysAnonymous: keepsOwner,
       isSecured,
       reserves: isSecured ? access.reservesFor(event.namespace) : 0,
     },
@@ -149,6 +161,7 @@ async function setSchedule(
     previousTimeZone: before && 'timeZone' in before.timing ? before.timing.timeZone : undefined,
     cronWarning: timingRefusalOf(after.timing) ?? cronWarningOf(after.timing),
     rateWarning: rateWarningOf(stream, access.account, appendLimits),
+    lockedOutOwner,
   };
 }
 
@@ -171,12 +184,12 @@ function targetOf(context: StreamContext, { name }: Named): RecurringTarget {
 
 function statusOf({ recurring }: Stream, schedule: RecurringSchedule): RecurringStatus {
   const { name, timing, event, nextMs, last } = schedule;
-  const [account, pausedReason] = [accountOf(schedule.owner), recurring.pauseOf(schedule)];
+  const pausedReason = recurring.pauseOf(schedule);
   return {
     name,
     ...timing,
     event: event && parseRecurringEvent(event),
-    owner: account && `${account.kind}:${account.name}`,
+    owner: ownerName(schedule.owner),
     pausedReason,
     nextRunMs: pausedReason === undefined ? nextMs : undefined,
     lastRunMs: last?.occurredMs,

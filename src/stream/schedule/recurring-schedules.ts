@@ -48,6 +48,8 @@ interface SetRights {
   readonly findOwner: (before: RecurringSchedule | undefined, isUnchanged: boolean) => Promise<string>;
   readonly reserves: number;
   readonly isSecured: boolean;
+  /** Keeps a schedule from before the cluster had a key unprotected. */
+  readonly staysAnonymous?: boolean;
 }
 
 interface PreparedRun {
@@ -109,7 +111,7 @@ export class RecurringSchedules {
   async set(
     target: RecurringTarget,
     definition: RecurringDefinition,
-    { findOwner, reserves, isSecured }: SetRights,
+    { findOwner, reserves, isSecured, staysAnonymous }: SetRights,
   ): Promise<{ readonly before: RecurringSchedule | undefined; readonly after: RecurringSchedule }> {
     const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
     return await this.inTurn(async (through) => {
@@ -128,7 +130,9 @@ export class RecurringSchedules {
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
-      const isAnonymous = (!isSecured && this.options.activeVersion.has(FEATURES.anonymousSchedules)) || undefined;
+      const isAnonymous = staysAnonymous
+        ? before?.isAnonymous
+        : (!isSecured && this.options.activeVersion.has(FEATURES.anonymousSchedules)) || undefined;
       const keepsOwner = before?.owner === owner && before.isAnonymous === isAnonymous;
       if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return { before, after: before };
       requireRoom(this.all, event, reserves, before);

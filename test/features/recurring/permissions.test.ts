@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
 import { test } from 'node:test';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
@@ -55,7 +57,7 @@ test(
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const anybody = cluster.client();
     await versionIsActive(anybody);
-    for (const name of ['same', 'changed', 'claimed']) await anybody.recurring(name).set(yearly);
+    for (const name of ['same', 'changed', 'claimed', 'kept']) await anybody.recurring(name).set(yearly);
     await anybody.close();
     await cluster.node(1).kill('SIGTERM');
     cluster.node(1).keys = [cluster.newKey('cluster.key')];
@@ -64,6 +66,8 @@ test(
     const app = await key('app', [PRODUCER]);
     assert.equal((await app.recurring('same').set(yearly)).owner, 'key:app');
     assert.equal((await app.recurring('changed').set(monthly)).owner, 'key:app');
+    await admin.recurring('kept').set({ ...monthly, keepOwner: true });
+    assert.equal((await app.recurring('kept').set(yearly)).owner, 'key:app');
     await admin.recurring('claimed').set(yearly);
     await assert.rejects(app.recurring('claimed').delete(), DENIED);
   }),
@@ -163,5 +167,89 @@ test(
     assert.match(await warningOf({}), /changed to UTC/);
     assert.equal(await warningOf({}), '');
     assert.match(await warningOf({ cron: '0 0 12 ? * 2-6' }), /Quartz/);
+  }),
+);
+
+test('set() warns if it locks the owner out, whose error then says how to get the schedule back', (context) =>
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    const warnings = captureWarnings(context);
+    const [app, ops] = [await key('app', [PRODUCER]), await key('ops', [MANAGER])];
+    for (const client of [app, await key('next', [PRODUCER])]) await client.recurring('moved').set(yearly);
+    await admin.access.revokeKey('next');
+    for (const client of [ops, admin, ops, app]) await client.recurring('moved').set(yearly);
+    assert.equal(warnings.join(), '');
+
+    for (const [name, operator, schedule, message] of [
+      ['changed', ops, monthly, /key:ops .*took it over.*deletes it/],
+      ['same', admin, yearly, /the cluster key .*took it over/],
+      ['outside', await key('wide', [{ actions: ['append'] }]), { ...yearly, event: { namespace: '/b' } }, /outside/],
+    ] as const) {
+      await app.recurring(name).set(yearly);
+      await operator.recurring(name).set(schedule);
+      assert.match(warnings.join(), new RegExp(`key:app can no longer change the schedule "${name}".*--keep-owner`));
+      await assert.rejects(app.recurring(name).set({ cron: '@weekly', event }), { ...DENIED, message });
+      await operator.recurring(name).delete();
+      assert.equal((await app.recurring(name).set(yearly)).owner, 'key:app');
+    }
+  })(context));
+
+test(
+  'keepOwner needs append, manage and an owner who may append the event',
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    const app = await key('app', [{ ...PRODUCER, namespaces: ['/t/**'] }]);
+    const ops = await key('ops', [MANAGER, { actions: ['append'] }]);
+    const change = (client: FlotillaClient, namespace = event.namespace) =>
+      client.recurring('job').set({ ...monthly, event: { namespace }, keepOwner: true });
+    await assert.rejects(change(admin), { code: 'NOT_FOUND' });
+    const info = await app.recurring('job').set(yearly);
+    await assert.rejects(change(await key('peer', [PRODUCER])), DENIED);
+    await assert.rejects(change(await key('manager', [{ actions: ['manage'] }])), DENIED);
+    await assert.rejects(change(ops, '/t/b/due'), DENIED);
+    await assert.rejects(change(admin, '/payroll'), { ...DENIED, message: /key:app may not append/ });
+    await assert.rejects(admin.recurring('job').set(monthly, { keepOwner: true } as object), {
+      code: 'INVALID_ARGUMENT',
+    });
+    assert.deepEqual(await admin.recurring('job').info(), info);
+
+    const { owner, cron } = await change(ops);
+    assert.deepEqual([owner, cron], ['key:app', '@monthly']);
+    await change(admin, '/t/b/due');
+    await assert.rejects(change(ops), DENIED);
+    assert.deepEqual(await app.recurring('job').set(yearly), info);
+    await admin.access.revokeKey('app');
+    await assert.rejects(change(admin), { code: 'CONDITION_FAILED', message: /revoked/ });
+  }),
+);
+
+test(
+  'the CLI and HTTP keep the owner on request, and otherwise warn',
+  withEmbeddedCluster(SECURE, async (cluster) => {
+    const { admin, key } = await accountsOf(cluster);
+    const app = await key('app', [PRODUCER]);
+    const { secret } = await admin.access.createKey('ops', [MANAGER]);
+    const cli = async (keepOwner: boolean) => {
+      const flags = ['--cluster-key', cluster.key.path, ...(keepOwner ? ['--keep-owner'] : [])];
+      const words = `recurring set cli --cron @monthly -n ${event.namespace}`.split(' ');
+      return (await cluster.command(cluster.node(1), [...words, ...flags])).stderr;
+    };
+    const http = async (keepOwner: boolean) => {
+      const url = `https://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/recurring/http`;
+      const headers = { 'content-type': 'application/json', authorization: `Bearer ${secret}` };
+      const response = await new Promise<IncomingMessage>((resolve, reject) =>
+        request(url, { method: 'POST', headers, ca: cluster.key.ca, agent: false }, resolve)
+          .on('error', reject)
+          .end(JSON.stringify({ ...monthly, keepOwner })),
+      );
+      return response.resume().headers.warning ?? '';
+    };
+    for (const [name, warningOf] of Object.entries({ cli, http })) {
+      await app.recurring(name).set(yearly);
+      assert.equal(await warningOf(true), '');
+      const { owner, cron } = await admin.recurring(name).info();
+      assert.deepEqual([owner, cron], ['key:app', '@monthly']);
+      assert.match(await warningOf(false), /can no longer change.*keepOwner/s);
+    }
   }),
 );

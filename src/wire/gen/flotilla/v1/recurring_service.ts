@@ -35,6 +35,22 @@ export interface SetRecurringResponse {
   previousTimeZone: string;
   cronWarning: string;
   rateWarning: string;
+  lockedOutOwner: string;
+}
+
+export interface ChangeRecurringRequest {
+  stream: string;
+  name: string;
+  cron: string;
+  timeZone: string;
+  everyMs: number;
+  event: NewEvent | undefined;
+}
+
+export interface ChangeRecurringResponse {
+  schedule: RecurringSchedule | undefined;
+  previousTimeZone: string;
+  cronWarning: string;
 }
 
 export interface GetRecurringRequest {
@@ -348,7 +364,7 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "", cronWarning: "", rateWarning: "" };
+  return { schedule: undefined, previousTimeZone: "", cronWarning: "", rateWarning: "", lockedOutOwner: "" };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
@@ -364,6 +380,9 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
     }
     if (message.rateWarning !== "") {
       writer.uint32(34).string(message.rateWarning);
+    }
+    if (message.lockedOutOwner !== "") {
+      writer.uint32(42).string(message.lockedOutOwner);
     }
     return writer;
   },
@@ -411,6 +430,183 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.rateWarning = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.lockedOutOwner = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeRecurringRequest(): ChangeRecurringRequest {
+  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined };
+}
+
+export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
+  encode(message: ChangeRecurringRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.cron !== "") {
+      writer.uint32(26).string(message.cron);
+    }
+    if (message.timeZone !== "") {
+      writer.uint32(34).string(message.timeZone);
+    }
+    if (message.everyMs !== 0) {
+      writer.uint32(40).int64(message.everyMs);
+    }
+    if (message.event !== undefined) {
+      NewEvent.encode(message.event, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeRecurringRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeRecurringRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cron = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.timeZone = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.everyMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.event = NewEvent.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeRecurringResponse(): ChangeRecurringResponse {
+  return { schedule: undefined, previousTimeZone: "", cronWarning: "" };
+}
+
+export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
+  encode(message: ChangeRecurringResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.schedule !== undefined) {
+      RecurringSchedule.encode(message.schedule, writer.uint32(10).fork()).join();
+    }
+    if (message.previousTimeZone !== "") {
+      writer.uint32(18).string(message.previousTimeZone);
+    }
+    if (message.cronWarning !== "") {
+      writer.uint32(26).string(message.cronWarning);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeRecurringResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeRecurringResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.schedule = RecurringSchedule.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.previousTimeZone = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cronWarning = reader.string();
             continue;
           }
         }
@@ -1043,6 +1239,14 @@ export const RecurringServiceDefinition = {
       requestType: SetRecurringRequest as typeof SetRecurringRequest,
       requestStream: false,
       responseType: SetRecurringResponse as typeof SetRecurringResponse,
+      responseStream: false,
+      options: {},
+    },
+    changeRecurring: {
+      name: "ChangeRecurring",
+      requestType: ChangeRecurringRequest as typeof ChangeRecurringRequest,
+      requestStream: false,
+      responseType: ChangeRecurringResponse as typeof ChangeRecurringResponse,
       responseStream: false,
       options: {},
     },
