@@ -12,7 +12,8 @@ const revoke = (isGranted: boolean) => (isGranted ? [{ namespace, type: 'revoked
 test('on a node that is cut off, a command fails with NO_LEADER, and a load still succeeds', (context) =>
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const warnings = captureWarnings(context);
-    const connect = (options = {}) => cluster.connect({ timeoutMs: 5000, ...options });
+    // A read tries every node briefly before it waits long enough for this answer.
+    const connect = (options = {}) => cluster.connect({ timeoutMs: 15_000, ...options });
     const [writer, other, caching] = [connect(), connect(), connect({ aggregateCacheBytes: 1 << 20 })];
     await cluster.client.produce({ namespace, type: 'revoked' });
     for (const client of [other, caching]) await accessOf(client).read();
