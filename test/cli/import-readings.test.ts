@@ -225,3 +225,11 @@ test(
     assert.match(stderr, /^warning: line 3/);
   }),
 );
+
+test('a decimal comma stops the import at an ambiguous number, even after a row that ruled commas out', async () => {
+  const start = 'id\tnote\n1\t1.5\n';
+  assert.deepEqual(await notesOf(`${start}2\t1.234\n`, NUMBERS), [1.5, 1.234]);
+  const { notes, error } = await read(`${start}2\t2,5\n3\t1.234\n`, NUMBERS);
+  assert.deepEqual(notes, [1.5, 2.5]);
+  assert.match(error, /line 4.*--decimal comma/);
+});

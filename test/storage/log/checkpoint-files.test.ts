@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { actorId, LIMITS, logIndex, seededRandom, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
 import { salvageStream, verifyNode } from '../../../src/offline/index.js';
+import type { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
 import type { LevelStorage, StorageOptions } from '../../../src/storage/index.js';
 import type { GroupStore } from '../../../src/storage/log/index.js';
@@ -176,4 +177,18 @@ test('salvage finds every intact event and a starting state if a truncated log l
     const missing = [{ firstCounter: 1, lastCounter: RECORDS[lostThrough].firstCounter - 1 }];
     assert.deepEqual([own, other, loss.missing, loss.isStateLost], [own, other, missing, isStateLost]);
   }
+});
+
+test('a thinned checkpoint does not return after a power cut', async () => {
+  const node = new SimulatedNode(seededRandom(1));
+  node.identity = guardedFor(node.identity, VERSION_7);
+  await node.until(node.start(SEGMENT_BYTES).then(() => node.create(GROUP)));
+  await node.until(fill(node.storage));
+  const child = (parent: unknown, name: string) => (parent as SimulatedDirectory).entries.get(name);
+  const isStored = (index: number) =>
+    ['groups', `${GROUP}`, 'segments', segmentName(index + 1), 'checkpoint'].reduce<unknown>(child, node.disk.root);
+  const stored = () => RECORDS.map(({ index }) => index).filter(isStored);
+  const before = stored();
+  node.crash(true);
+  assert.deepEqual({ before, after: stored() }, { before: KEPT, after: KEPT });
 });

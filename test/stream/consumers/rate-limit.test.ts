@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { ActiveVersion } from '../../../src/operations/index.js';
+import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
 import { RateWindow } from '../../../src/stream/consumers/rate-window.js';
 import { jobs, TestGroup } from './test-group.js';
 
@@ -154,4 +155,16 @@ test('before cluster version 7, neither the used slots nor the time of a loss ar
   assert.deepEqual(await group.work(await group.join()), [1, 2]);
   await group.retain(1);
   assert.deepEqual([group.state.skipped, group.state.skippedMs, group.state.rateUsage], [6, undefined, undefined]);
+});
+
+test('starts whose write failed are written again, so they count for the next leader', async (context) => {
+  const group = await TestGroup.create(DAILY);
+  await group.append(jobs(9));
+  const { mock } = context.mock.method(ProgressCommitter.prototype, 'defer');
+  mock.mockImplementationOnce(() => Promise.reject(new FlotillaError('NOT_READY', 'refused by the test')));
+  assert.equal((await group.join()).inbox.length, 2);
+  await group.cluster.advance(2000);
+  assert.equal(mock.calls[0]?.arguments[0].rateUsage?.starts.length, 1);
+  await group.failOver();
+  assert.equal((await group.join()).inbox.length, 0);
 });

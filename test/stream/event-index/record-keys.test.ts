@@ -1,24 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, finish, seededRandom, term } from '../../../src/base/index.js';
+import { actorId, finish, seededRandom } from '../../../src/base/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
-import { appendCommand, STREAM_KIND } from '../../../src/machine/stream/index.js';
+import { appendCommand } from '../../../src/machine/stream/index.js';
 import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type IndexFormat, postingExtent } from '../../../src/stream/event-index/keys/posting.js';
 import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
 import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord } from '../../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/wire/index.js';
+import { sealedCommand } from '../sealed-command.js';
 import { RandomInputs } from './scan-model.js';
 
 const data = Buffer.alloc(1);
 
 function recordOf(events: readonly NewEvent[]): LogRecord {
-  const command = appendCommand(actorId(300), { body: packBody(events) });
-  const { kind, eventCount, payloadBytes } = command;
-  const place = { firstCounter: EMPTY_LOG_TAIL.nextCounter, timestampMs: 1.7e12 };
-  const header = { kind, eventCount, payloadBytes, term: term(1), appendedMs: place.timestampMs };
-  return sealRecord(EMPTY_LOG_TAIL, header, (payload) => STREAM_KIND.write(payload, [command], place));
+  return sealedCommand(appendCommand(actorId(300), { body: packBody(events) }));
 }
 
 function postingsOf(add: (table: MemoryTable) => unknown, format: IndexFormat = 3): Map<string, string> {
