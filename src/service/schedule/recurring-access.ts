@@ -50,8 +50,8 @@ export class RecurringAccess {
       throw new FlotillaError(
         'PERMISSION_DENIED',
         `changing recurring schedule "${schedule.name}" needs the manage permission, because its owner has it: ` +
-          `${ownerName(schedule.owner) ?? 'the cluster key'} created it or took it over; to hand it back, an operator ` +
-          'deletes it, lets the application set it again, and makes later changes with --keep-owner (keepOwner)',
+          `${ownerName(schedule.owner) ?? 'the cluster key'} created it or took it over; to hand it back, ` +
+          'an operator deletes it, lets the application set it again, and then uses --keep-owner (keepOwner)',
       );
   };
 
