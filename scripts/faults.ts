@@ -20,6 +20,8 @@
  * leader     Kill, pause or partition the leader in one direction, ROUNDS times each (default 3), and report the
  *            longest client outage. Covers `default` and a created stream on three of four nodes. A pattern after
  *            ROUNDS selects cases: `leader 3 1 'created.*hear'`
+ * hang       Hang the disk of the leader or a follower, pause the leader, or slow all disks, ROUNDS times each (default
+ *            3). Reports each load's longest wait, and the elections. A pattern selects cases. Requires a C compiler.
  * streams    Create, write, read and delete 200 streams during ROUNDS kills of random nodes (default 50).
  * growth     Grow a cluster from 1 to 3, 5 and 7 nodes and back while writing to ROUNDS streams (default 100).
  * lost-node  Permanently lose one of five nodes while writing to ROUNDS streams (default 100). Its replicas must move
@@ -43,6 +45,7 @@ import { flotilla } from '../test/support/processes/command-process.js';
 import { until } from '../test/support/until.js';
 import { groupWork, pausedConsumer } from './faults/group-work.js';
 import { growth } from './faults/growth.js';
+import { hangingDisks } from './faults/hanging-disks.js';
 import { leaderOutages } from './faults/leader-outages.js';
 import { lostNode } from './faults/lost-node.js';
 import { mixedRun } from './faults/mixed/run.js';
@@ -78,6 +81,7 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   'slow-sync': (all, rounds) => slowSync(all, rounds, print),
   pause: async (all, rounds) => await settle(await pauses(all, rounds, print)),
   leader: (_, rounds) => leaderOutages(rounds, new RegExp(only), print),
+  hang: (_, rounds) => hangingDisks(rounds, new RegExp(only), print),
   streams: (all, rounds) => streamLives(all, rounds, print),
   growth: (_, streams) => growth(streams, print),
   'lost-node': (_, streams) => lostNode(streams, print),
@@ -88,6 +92,7 @@ const ROUNDS: Readonly<Record<string, number>> = {
   kill: 200,
   pause: 40,
   leader: 3,
+  hang: 3,
   streams: 50,
   growth: 100,
   'lost-node': 100,

@@ -5,6 +5,7 @@ import type { Finding, FlotillaClient, NodeStatus, StreamInfo, StreamSummary } f
 /** The maximum number of committed entries that a replica may lag behind a busy leader and count as caught up. */
 const BUSY_LAG_ENTRIES = 64;
 const CONCURRENT_STREAMS = 16;
+const BLOCKING_CHECKS = ['node', 'link', 'quorum', 'divergence', 'fsync'];
 
 export interface StopVerdict {
   /** Why the member must keep running. Empty if it is safe to stop. */
@@ -68,7 +69,7 @@ export class StopCheck {
   private blocks({ severity, check, node }: Finding): boolean {
     // An upgraded member that is still building its index could not take over conditional appends at full speed.
     if (check === 'index') return node !== this.actor;
-    return severity === 'failure' && ['node', 'link', 'quorum', 'divergence'].includes(check) && node !== this.actor;
+    return severity === 'failure' && BLOCKING_CHECKS.includes(check) && node !== this.actor;
   }
 
   private async sampleStreams(members: readonly NodeStatus[]): Promise<StreamInfo[]> {

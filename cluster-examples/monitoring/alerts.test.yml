@@ -107,6 +107,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: flotilla_disk_hang_seconds{job="flotilla",instance="a"}
+        values: 0 6 0 0 20+60x5
+    alert_rule_test:
+      - { alertname: FlotillaDiskHanging, eval_time: 2m, exp_alerts: [] }
+      - alertname: FlotillaDiskHanging
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: The disk of node a does not respond.
+              runbook_url: docs/operations/runbook.md#disk-hanging
+
+  - interval: 1m
+    input_series:
       - series: flotilla_disk_free_bytes{job="flotilla",instance="a"}
         values: 1000x40 500-10x40
       - series: flotilla_disk_min_free_bytes{job="flotilla",instance="a"}

@@ -58,6 +58,14 @@ groups:
           summary: Node {{ $labels.peer }} lags behind in stream {{ $labels.stream }}.
           runbook_url: docs/operations/runbook.md#replica-lagging
 
+      - alert: FlotillaDiskHanging
+        expr: flotilla_disk_hang_seconds > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of node {{ $labels.instance }} does not respond.
+          runbook_url: docs/operations/runbook.md#disk-hanging
+
       - alert: FlotillaSlowDisk
         expr: histogram_quantile(0.9, rate(flotilla_persist_duration_seconds_bucket[5m])) > 0.25
         for: 10m

@@ -289,6 +289,7 @@ export const ERROR_REASONS = {
     code: 'TOO_MANY_REQUESTS',
     meaning: 'The node has no connection left for this caller. Another node may have one.',
   },
+  DISK_HANGING: { code: 'NOT_READY', meaning: "The node's disk hangs, and the other nodes have taken over." },
   COPIED_DIRECTORY: {
     code: 'FOREIGN_NODE',
     meaning: "The node stopped because its data directory is a copy of a running member's.",

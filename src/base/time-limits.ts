@@ -5,6 +5,9 @@ export const TIME_LIMITS = {
   heartbeatIntervalMsMin: 10,
   watchdogTimeoutMsMin: 1_000,
   watchdogTimeoutMsMax: 3_600_000,
+  /** A disk hangs if a read or write takes this long. Its unfinished operations are checked every `diskCheckMs`. */
+  diskHangMs: 5000,
+  diskCheckMs: 500,
   /** How long the marker of a write may wait for its fsync. */
   markerSyncMs: 50,
   /** The journal is drained when its first record reaches this age. */

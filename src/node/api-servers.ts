@@ -47,6 +47,9 @@ type ServingParts = Omit<NodeParts, 'environment'> & {
   readonly environment?: Pick<NodeParts['environment'], 'storeRun'>;
 };
 
+/** Raft messages and health checks, which never wait long for the disk. */
+const UNINTERRUPTED = /^\/(grpc\.|flotilla\.v1\.(PeerService\/Deliver|DiagnosticsService\/|ClusterService\/GetStatus))/;
+
 /** The node operations that the API servers call. */
 export interface NodeBackend {
   /** See `Streams` in src/service. */
@@ -163,6 +166,12 @@ export class ApiServers {
     this.http.reauthenticate();
   }
 
+  /** Ends the calls in flight with an unknown outcome, so that their callers continue on another node. */
+  interruptCalls(reason: string): void {
+    this.server.interruptCalls(reason, (path) => !UNINTERRUPTED.test(path));
+    this.http.interruptCalls(reason, (path) => !UNINTERRUPTED.test(path));
+  }
+
   /** Sets the status that the gRPC health service reports. */
   setServing(serving: boolean): void {
     this.server.setServing(serving);
@@ -197,7 +206,7 @@ function serviceOf(
   observer: ServiceObserver,
   budgets: ApiServers['budgets'],
 ): Service {
-  const { config, metrics, space, storage, security } = parts;
+  const { config, metrics, space, storage, security, diskMonitor } = parts;
   const reporter = new NodeReporter(parts, {
     member: () => (node.view().cluster === undefined ? undefined : node.requireMember()),
     backup: () => node.view().backup,
@@ -220,7 +229,11 @@ function serviceOf(
     storage,
     quarantinedCopies: quarantinedCopiesOf(storage.quarantine, parts.logging.logger('raft')),
     fetchNodeStatus: remoteStatusOver(parts.channel, (actor) => node.framesFrom(actor)),
-    reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
+    reports: {
+      local: (ms) => reporter.report(ms),
+      remote: remoteReportsOver(parts.channel),
+      isDiskHealthy: async () => diskMonitor.hang === undefined && (await diskMonitor.respondsPromptly()),
+    },
     readResources: new ReadResources(threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {

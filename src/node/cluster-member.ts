@@ -21,6 +21,7 @@ import { ClusterBootstrap } from '../upgrade/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { retentionHold } from './backup/retention-hold.js';
+import { diskHanging } from './disk-failover.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
 import { indexBuilds } from './index-builds.js';
 import { KnownCluster, removedInstances, storedState } from './known-cluster.js';
@@ -245,7 +246,7 @@ export class ClusterMember {
 
   /** See `Streams` in src/service. */
   findStream(name: string): Stream | undefined {
-    this.requireNotDiverged(name);
+    this.requireUsableReplica(name);
     // The default stream is available even before the catalogue lists it.
     const isDefault = name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP);
     if (isDefault && !this.stream.group.members.isCatchingUp) return this.stream;
@@ -264,10 +265,21 @@ export class ClusterMember {
     throw this.noLocalReplicaError(entry);
   }
 
-  /** A diverged replica would serve events under ids that the leader has assigned to other events. */
-  private requireNotDiverged(name: string): void {
+  /** Whether the disk hangs, and the other members run the cluster without this node. */
+  get isWithdrawn(): boolean {
+    return this.replication.cluster.group.isWithdrawn || this.readinessGroup.isWithdrawn;
+  }
+
+  /** The request is not forwarded, because this node would not learn that its caller's key was revoked. */
+  requireNotWithdrawn({ isWithdrawn }: HostedGroup): void {
+    if (isWithdrawn) throw diskHanging(this.options.self.actor);
+  }
+
+  private requireUsableReplica(name: string): void {
     const { replication } = this;
     const stream = name === DEFAULT_STREAM ? replication.streams.get(DEFAULT_GROUP) : replication.streamNamed(name);
+    this.requireNotWithdrawn((stream ?? replication.cluster).group);
+    // A diverged replica would serve events under ids that the leader has assigned to other events.
     const { id, divergence } = stream?.group ?? {};
     if (id === undefined || divergence === undefined) return;
     throw new FlotillaError('NOT_READY', describeDivergence(replication, id, divergence).report);

@@ -1,14 +1,12 @@
 import type { WarningCode } from '../base/index.js';
 import { type Clock, systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
-import type { Logging } from '../telemetry/index.js';
-import type { ServerConfig } from './config/index.js';
-import { openHostVolume, type Volume } from './volume.js';
+import { openHostVolume } from './volume.js';
 
 /** The clocks, disk and network that a node runs on. */
 export interface NodeEnvironment {
   readonly clock: Clock;
-  readonly openVolume: (config: ServerConfig, logging: Logging) => Promise<Volume>;
+  readonly openVolume: typeof openHostVolume;
   /** If false, the gRPC services are only available in this process. */
   readonly bindsPort: boolean;
   /**

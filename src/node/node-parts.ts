@@ -1,5 +1,5 @@
 import type { ChannelSecurity } from '../rpc/index.js';
-import type { LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
+import type { DiskMonitor, LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import type { VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
@@ -14,6 +14,7 @@ export interface NodeParts {
   readonly directory: NodeDirectory;
   readonly storage: LevelStorage;
   readonly space: SpaceGuard;
+  readonly diskMonitor: DiskMonitor;
   /** Undefined if the cluster has no key. */
   readonly security: NodeSecurity | undefined;
   /** How the node connects to other nodes. Undefined means plain TCP. */

@@ -2,6 +2,7 @@ import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.j
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
 import { isCopyError } from '../peer/index.js';
 import {
+  DiskMonitor,
   type LevelStorage,
   markAsCopy,
   type NodeDirectory,
@@ -93,22 +94,31 @@ export class NodeSupervisor {
   }
 
   /** Resolves once the node listens. */
-  static async start(parts: Omit<SharedParts, 'directory' | 'security' | 'channel'>): Promise<NodeSupervisor> {
+  static async start(
+    parts: Omit<SharedParts, 'directory' | 'diskMonitor' | 'security' | 'channel'>,
+  ): Promise<NodeSupervisor> {
     const { config, logging, environment } = parts;
-    const volume = await environment.openVolume(config, logging);
+    const diskMonitor = new DiskMonitor(environment.clock, logging.logger('storage'));
+    const opened = await environment.openVolume(config, logging, (disk) => diskMonitor.watch(disk));
+    const volume = { ...opened, disk: diskMonitor.watch(opened.disk) };
     const { directory } = volume;
+    diskMonitor.directory = { disk: volume.disk, path: directory.path };
     const { predecessor } = directory.identity;
     try {
       if (predecessor !== undefined) logResync(logging, predecessor.reason, undefined);
       const security = nodeSecurityOf(config);
       const channel = environment.channel ?? security?.channel;
-      const supervisor = new NodeSupervisor({ ...parts, directory, security, channel }, volume);
+      const supervisor = new NodeSupervisor({ ...parts, directory, diskMonitor, security, channel }, volume);
       await supervisor.startRun();
       void directory.guard?.lost.then((loss) => supervisor.directoryLost(loss));
       const renewal = setInterval(() => supervisor.renewCertificates(), LIMITS.certificateRenewalMs).unref();
-      void supervisor.stopped.then(() => clearInterval(renewal));
+      void supervisor.stopped.then(() => {
+        clearInterval(renewal);
+        diskMonitor.stop();
+      });
       return supervisor;
     } catch (error) {
+      diskMonitor.stop();
       await directory.close();
       throw error;
     }

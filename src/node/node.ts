@@ -21,6 +21,7 @@ import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { checkCopyAtStart } from './diagnostics/copy-checks.js';
 import { DirectoryOrigin } from './directory-origin.js';
+import { DiskFailover } from './disk-failover.js';
 import { createInitialAdmin } from './initial-admin.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
@@ -59,6 +60,7 @@ export class FlotillaNode implements NodeBackend {
   /** The reason for `/readyz` while the node waits for a process that may be its original. */
   private pausedOriginal: string | undefined;
   private memberReadiness: MemberReadiness | undefined;
+  private hasBeenReady = false;
   /** Set until the cluster is known to have an administrator. */
   private initialAdminPassword: (() => string) | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
@@ -85,6 +87,7 @@ export class FlotillaNode implements NodeBackend {
     this.unsecured = new UnsecuredStartGuard(parts);
     this.servers = new ApiServers(parts, this, this.status);
     mirrorBudgets(parts.metrics, this.servers.budgets());
+    parts.metrics.onCollect(() => parts.metrics.diskHangSeconds.set((parts.diskMonitor.hang?.durationMs ?? 0) / 1000));
     mirrorCertificate(parts.metrics, parts.security?.certificates);
   }
 
@@ -290,12 +293,37 @@ export class FlotillaNode implements NodeBackend {
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
       member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
+      this.followDisk(member);
       this.backup = new NodeBackup(parts, member, this.service);
       this.backup.uploader?.start();
       this.announceReady(member).catch((error: unknown) => this.phase === 'serving' && this.fail(error));
     } catch (error) {
       if (this.phase === 'forming' || this.phase === 'serving') this.fail(error);
     }
+  }
+
+  private followDisk({ links, replication }: ClusterMember): void {
+    const { diskMonitor, environment, logging } = this.parts;
+    const caller = unrestricted(`actor ${this.self.actor}`);
+    const failover = new DiskFailover({
+      diskMonitor,
+      clock: environment.clock,
+      logger: logging.logger('node'),
+      peers: () => [...links.states().keys()],
+      groups: () => replication.groups.all,
+      checkDisk: (actor, signal) => this.service.diagnostics.checkDisk(caller, { stream: '', actor }, signal),
+      onChange: (hasWithdrawn) => {
+        this.reportHealth();
+        if (hasWithdrawn) this.servers.interruptCalls(`the disk of node ${this.self.actor} hangs`);
+      },
+    });
+    diskMonitor.onCheck = () => {
+      if (this.phase === 'serving') failover.check().catch((error: unknown) => this.fail(error));
+    };
+  }
+
+  private reportHealth(): void {
+    this.servers.setServing(this.phase === 'serving' && this.hasBeenReady && this.member?.isWithdrawn === false);
   }
 
   private async announceReady(member: ClusterMember): Promise<void> {
@@ -308,7 +336,8 @@ export class FlotillaNode implements NodeBackend {
     if (this.phase !== 'serving') return;
     // The node has now applied the accounts at the end of its log too.
     this.unsecured.checkAccounts(member.replication.cluster);
-    this.servers.setServing(true);
+    this.hasBeenReady = true;
+    this.reportHealth();
     this.parts.logging
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
@@ -338,6 +367,8 @@ export class FlotillaNode implements NodeBackend {
   readiness(): Readiness {
     const reasons = this.reasonsNotReady();
     const warnings = [...this.parts.space.warnings, ...(this.member?.warnings ?? [])];
+    const { problem } = this.parts.diskMonitor;
+    if (problem !== undefined) warnings.unshift(problem);
     if (this.backup?.state().problems.length) warnings.push('the backup has a problem; run "flotilla doctor"');
     if (!this.parts.config.webhooks) warnings.push(NO_WEBHOOKS);
     return { ready: reasons.length === 0, reasons, warnings };
@@ -350,6 +381,7 @@ export class FlotillaNode implements NodeBackend {
         if (this.pausedOriginal !== undefined) return [this.pausedOriginal];
         return [formation?.purpose ?? 'the node is starting', ...(formation?.waitingFor ?? [])];
       case 'serving':
+        if (this.member?.isWithdrawn) return ['the disk of the data directory hangs; the other nodes have taken over'];
         if (this.initialAdminPassword !== undefined && this.memberReadiness?.reasons.length === 0)
           return ['the node is creating the first administrator'];
         return this.memberReadiness?.reasons ?? ['the node is starting'];
@@ -427,6 +459,7 @@ export class FlotillaNode implements NodeBackend {
   async seekStream(name: string): Promise<Stream> {
     const member = this.requireMember();
     const { replication } = member;
+    member.requireNotWithdrawn(replication.cluster.group);
     await replication.catchUp();
     const stream = this.findStream(name);
     if (stream !== undefined) return stream;

@@ -24,8 +24,15 @@ export interface Volume {
   readonly segmentBytes: number;
 }
 
-/** Locks the node's directory on the host, and migrates it if an earlier release wrote it. */
-export async function openHostVolume(config: ServerConfig, logging: Logging): Promise<Volume> {
+/**
+ * Locks the node's directory on the host, and migrates it if an earlier release wrote it. `watched` wraps the disk for
+ * the directory's own files.
+ */
+export async function openHostVolume(
+  config: ServerConfig,
+  logging: Logging,
+  watched = (disk: Disk): Disk => disk,
+): Promise<Volume> {
   const { dataDirectory: dataDir, actor, peerAddresses } = config;
   const logger = logging.logger('storage');
   const onUsed = (): void =>
@@ -49,7 +56,7 @@ export async function openHostVolume(config: ServerConfig, logging: Logging): Pr
     });
   };
   const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
-    openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0, ballasted: disk, guard, prepare }),
+    openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0, ballasted: watched(disk), guard, prepare }),
   );
   try {
     return { directory, disk, ballast, segmentBytes: await segmentBytesFor(directory.path, config.segmentBytes) };

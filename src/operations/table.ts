@@ -1081,6 +1081,13 @@ export const OPERATIONS = {
     effect: 'read',
     growsWithHistory: false,
   },
+  checkDisk: {
+    relayName: 'members.checkDisk',
+    permission: 'admin',
+    runsOn: 'node',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   getActivity: {
     relayName: 'members.activity',
     permission: 'monitor',

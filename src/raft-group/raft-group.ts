@@ -390,6 +390,17 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     inbox.post(() => core.avoidLeading(avoids, clock.nowMs()));
   }
 
+  /** @internal Whether this replica takes no part in its Raft group, because the disk hangs. */
+  get isWithdrawn(): boolean {
+    return this.core.isWithdrawn;
+  }
+
+  /** @internal Withdraws this replica if `healthyPeers` form a quorum, and otherwise lets it take part again. */
+  withdrawFor(healthyPeers: ReadonlySet<ActorId>): void {
+    const { core, clock, inbox } = this.parts;
+    inbox.post(() => core.withdrawFor(healthyPeers, clock.nowMs()));
+  }
+
   /** Called after clocks were compared. A leader that was waiting for that can now assign timestamps. */
   onClocks(): void {
     if (this.core.role !== 'leader') return;

@@ -36,6 +36,7 @@ import { type CoreOptions, type LeaderRole, RaftOutput, type Role, ServerState }
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
 import type { TermStart } from './term-index.js';
 import { startTransfer } from './transfer.js';
+import { withdrawFor } from './withdrawal.js';
 
 /**
  * The Raft algorithm for one group, as a pure state machine with no clock, entropy source, disk or network. A driver
@@ -203,7 +204,7 @@ export class RaftCore {
   /** Processes a message from another member. It must have passed {@link requirePlausible}. */
   step(from: ActorId, message: Message, nowMs: number): void {
     this.observe(nowMs);
-    step(this.server, from, message);
+    if (!this.server.isWithdrawn) step(this.server, from, message);
   }
 
   /** Whether a leadership transfer is in progress, which blocks proposals. */
@@ -320,6 +321,17 @@ export class RaftCore {
     server.avoidsLeading = avoids;
     if (leading === undefined) expectLeader(server);
     else wakeLeader(server, leading);
+  }
+
+  /** @internal */
+  get isWithdrawn(): boolean {
+    return this.server.isWithdrawn;
+  }
+
+  /** @internal See {@link withdrawFor}. */
+  withdrawFor(healthyPeers: ReadonlySet<ActorId>, nowMs: number): void {
+    this.observe(nowMs);
+    withdrawFor(this.server, healthyPeers);
   }
 
   /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */

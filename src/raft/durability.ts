@@ -29,6 +29,9 @@ export interface Outbound {
   readonly message: Message;
 }
 
+/** Further messages are dropped while a write hangs. Raft tolerates that like any other loss. */
+const HELD_MESSAGES_MAX = 256;
+
 /**
  * Tracks which state is durable and which is still being written. Holds back each message until the term and vote that
  * it depends on are durable, since a server that forgets its vote could vote twice (dissertation, section 3.8).
@@ -112,7 +115,7 @@ export class Durability {
   /** Returns the message if it may be sent now. Otherwise holds it until {@link release}. */
   hold(outbound: Outbound): Outbound | undefined {
     if (this.hardStateIsDurable) return outbound;
-    this.held.push({ version: this.version, outbound });
+    if (this.held.length < HELD_MESSAGES_MAX) this.held.push({ version: this.version, outbound });
     return undefined;
   }
 

@@ -163,6 +163,8 @@ export class ServerState {
   diskPressure: DiskPressure;
   /** Whether this server would serve requests badly as the leader. See disk-pressure.ts. */
   avoidsLeading = false;
+  /** See withdrawal.ts. */
+  isWithdrawn = false;
   commitIndex: LogIndex;
   /** The highest index known to match the log of this term's leader. */
   matchedIndex: LogIndex;
@@ -343,7 +345,7 @@ export class ServerState {
    * The election deadline. It is suspended until the term and vote are durable, since no message is sent until then.
    */
   get campaignDueMs(): number {
-    return this.durability.hardStateIsDurable ? this.electionDeadlineMs : Number.POSITIVE_INFINITY;
+    return this.durability.hardStateIsDurable && !this.isWithdrawn ? this.electionDeadlineMs : Number.POSITIVE_INFINITY;
   }
 
   /**

@@ -59,6 +59,8 @@ export interface InboundMethod {
 
 export interface InboundStreamOptions extends InboundMethod {
   readonly stream: ServerHttp2Stream;
+  /** The method's path. */
+  readonly path: string;
   readonly caller: Caller;
   /** IP:PORT of the caller. Behind a trusted proxy, the IP address is that of its client. */
   readonly peer: string;
@@ -189,6 +191,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   sendTrailers(headers: OutgoingHttpHeaders): void {
     this.stream.sendTrailers(withCode(headers));
+  }
+
+  get path(): string {
+    return this.options.path;
   }
 
   get isWritable(): boolean {

@@ -171,6 +171,12 @@ export class Inbound {
     for (const stream of this.streams.values()) this.reauthenticateCall(stream);
   }
 
+  /** Other reset codes would tell a client that it has cancelled the call, or that the call has not started. */
+  interruptCalls(isSelected: (path: string) => boolean): void {
+    for (const stream of this.streams.values())
+      if (isSelected(stream.path)) stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+  }
+
   /** Returns a `performance.now()` time before which nothing on this call was sent. */
   sentAfterMs(metadata: Metadata): number {
     const stream = this.streamOf(metadata);
@@ -295,6 +301,7 @@ export class Inbound {
     const { sentAfterMs } = connection;
     const inbound = new InboundStream({
       stream,
+      path,
       caller,
       peer,
       credentials,

@@ -171,6 +171,12 @@ export class RpcServer {
     this.inbound.reauthenticate();
   }
 
+  /** Ends the open calls of the selected methods like a lost connection, without waiting for their handlers. */
+  interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
+    this.inbound.interruptCalls(isSelected);
+    this.local.disconnect(reason, (_, path) => isSelected(path));
+  }
+
   /** Sets the status that the standard health service reports for the server and each service. */
   setServing(serving: boolean): void {
     for (const service of ['', ...this.services]) this.health.setStatus(service, serving ? 'SERVING' : 'NOT_SERVING');

@@ -147,7 +147,7 @@ export class Service {
     this.traces = new TraceUseCases(streams, readResources, dispatcher);
     this.cluster = new ClusterUseCases(view, fetchNodeStatus, dispatcher, catalogue);
     this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);
-    this.diagnostics = new DiagnosticsUseCases(view, options.reports);
+    this.diagnostics = new DiagnosticsUseCases(view, options.reports, dispatcher);
     this.status = new StatusUseCases(dispatcher);
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);

@@ -25,12 +25,12 @@ export {
   type Disk,
   type DiskDatabase,
   type DiskFile,
+  DiskMonitor,
   descriptorUsage,
   diskSpaceOf,
   fencedDisk,
   processBudget,
   SpaceGuard,
-  SyncProbe,
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';
 export type { QuarantinePolicy } from './quarantine.js';

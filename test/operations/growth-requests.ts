@@ -140,6 +140,7 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   listMembers: PLAIN,
   getStatus: PLAIN,
   awaitDrain: PLAIN,
+  checkDisk: { plain: call({}) },
   checkRemoval: { plain: call({ seat: { actor: 9, instance: '0'.repeat(32) }, group: 0 }) },
   getActivity: PLAIN,
   getDiskUsage: PLAIN,

@@ -134,6 +134,10 @@ export class Cluster {
     this.input(actor, (node) => node.diskPressureChanged(level, this.nowMs));
   }
 
+  withdraw(actor: number, healthyPeers: readonly number[]): void {
+    this.input(actor, (node) => node.withdrawFor(new Set(healthyPeers.map(actorId)), this.nowMs));
+  }
+
   /** Delivers an arbitrary message, such as a stale or duplicate one. */
   inject(from: number, to: number, message: Message, entries: readonly LogEntry[] = []): void {
     this.input(to, (node) => node.receive({ from: actorId(from), to: actorId(to), message, entries }, this.nowMs));

@@ -203,6 +203,11 @@ export class CoreNode {
     this.drive(nowMs);
   }
 
+  withdrawFor(healthyPeers: ReadonlySet<ActorId>, nowMs: number): void {
+    this.core.withdrawFor(healthyPeers, nowMs);
+    this.drive(nowMs);
+  }
+
   transferLeadership(to: ActorId | undefined, nowMs: number): boolean {
     const begun = this.core.transferLeadership(to, nowMs);
     this.drive(nowMs);

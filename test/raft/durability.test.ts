@@ -112,3 +112,13 @@ test('only the write that is in flight can be completed', () => {
   const step = take(durability, 3);
   assert.throws(() => durability.stepCompleted({ ...step }), /order/);
 });
+
+test('the messages that wait for a hanging write are limited, and the oldest are kept', () => {
+  const durability = new Durability(logIndex(0));
+  durability.hardStateChanged();
+  const step = take(durability, 0);
+  for (let label = 1; label <= 10_000; label++) assert.equal(durability.hold(message(label)), undefined);
+  durability.stepCompleted(step);
+  const released = durability.release();
+  assert.deepEqual([released.length, released[0]], [256, message(1)]);
+});

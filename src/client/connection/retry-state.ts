@@ -166,7 +166,9 @@ export class RetryState {
     if (!isForeign && !isNoResponse(failure)) this.hasResponded = true;
     if (this.bestFailure === undefined || !isNoResponse(failure)) this.bestFailure = failure;
     // Make later calls start with another host.
-    if (isNoResponse(failure)) hosts.failed(this.address);
+    if (isNoResponse(failure) || failure.reason === 'DISK_HANGING') hosts.failed(this.address);
+    // That node still lists the other members.
+    if (failure.reason === 'DISK_HANGING') this.context.onConnected(this.address);
     const isEndless = retriesForever && !this.isClusterReplaced(failure);
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
     if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;

@@ -125,6 +125,11 @@ export class HttpServer {
     this.handler.reauthenticate();
   }
 
+  /** Ends the in-flight calls of the selected gRPC methods, without waiting for their handlers. */
+  interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
+    this.handler.interruptCalls(reason, isSelected);
+  }
+
   /** Stops listening and gives in-flight requests half a second to finish. */
   async close(): Promise<void> {
     if (!this.server.listening) return;

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { constants, gzipSync } from 'node:zlib';
+import { callerGone, FlotillaError, LIMITS } from '../../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
 import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
 import type { RouteResponse, Send } from '../routes/route.js';
@@ -9,6 +10,9 @@ import { PROBLEM_TYPE, type Problem, problemText } from './problem.js';
 
 /** Shorter texts are not worth compressing. */
 const COMPRESSED_LENGTH_MIN = 1024;
+
+/** Up to this length, compression needs none of libuv's threads, so probes and scrapes work while a disk hangs. */
+const INLINE_LENGTH_MAX = 1024 * 1024;
 
 type Headers = Readonly<Record<string, string | number>>;
 
@@ -36,11 +40,14 @@ export class Reply {
   }
 
   async send({ status, contentType, headers, body, heartbeat }: RouteResponse): Promise<void> {
+    // The call was interrupted, and has its response.
+    if (this.response.headersSent) return;
     if (typeof body === 'string') return this.sendText(status, contentType, body, headers);
     const { request, response, signal } = this;
     let output: Writable | undefined;
     // Open-ended responses are not compressed, because each event must be sent immediately.
     const begin = (): Writable => {
+      if (output === undefined && response.headersSent) throw callerGone();
       output ??= this.writeHead(
         status,
         { ...headers, 'Content-Type': contentType, ...(heartbeat !== undefined && UNBUFFERED) },
@@ -101,9 +108,11 @@ export class Reply {
   private sendText(status: number, contentType: string, text: string, headers: Headers = {}): void {
     if (this.response.destroyed) return;
     const isCompressed = this.isGzipAccepted && text.length >= COMPRESSED_LENGTH_MIN;
-    const length = isCompressed ? {} : { 'Content-Length': Buffer.byteLength(text) };
-    const output = this.writeHead(status, { ...headers, ...length, 'Content-Type': contentType }, isCompressed);
-    output.end(this.request.method === 'HEAD' ? undefined : text);
+    const isStreamed = isCompressed && text.length > INLINE_LENGTH_MAX;
+    const body = isCompressed && !isStreamed ? gzipSync(text, { level: constants.Z_BEST_SPEED }) : text;
+    const coding = isCompressed ? { 'Content-Encoding': 'gzip' } : { 'Content-Length': Buffer.byteLength(text) };
+    const output = this.writeHead(status, { ...headers, ...coding, 'Content-Type': contentType }, isStreamed);
+    output.end(this.request.method === 'HEAD' ? undefined : body);
   }
 
   /** Sends the headers and returns the stream to write the body to. */

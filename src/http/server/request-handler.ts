@@ -279,6 +279,15 @@ export class RequestHandler {
     for (const { reply } of this.calls) reply.abort();
   }
 
+  interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
+    for (const { reply, route, kind } of this.calls) {
+      if (!isSelected(`/flotilla.v1.${route.operation?.call}`)) continue;
+      if (kind === 'websockets' || reply.response.headersSent) reply.abort();
+      else if (route.method === 'GET') this.fail(new FlotillaError('NOT_READY', `${reason}; use another node`), reply);
+      else this.fail(new FlotillaError('OUTCOME_UNKNOWN', `${reason}; the request may still take effect`), reply);
+    }
+  }
+
   private reauthenticateCall(call: Call): void {
     try {
       this.identify(call);

@@ -1,6 +1,13 @@
-import { type BudgetName, type BudgetUse, type Finding, LIMITS, shellCommand } from '../../base/index.js';
+import { withTimeout } from '../../async/index.js';
+import {
+  type BudgetName,
+  type BudgetUse,
+  type Finding,
+  ignoreFailure,
+  LIMITS,
+  shellCommand,
+} from '../../base/index.js';
 import type { BackupAgent, NodeReport } from '../../service/index.js';
-import { SyncProbe } from '../../storage/index.js';
 import { describeLost, type Stream } from '../../stream/index.js';
 import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
@@ -12,10 +19,16 @@ import { checkConsumers } from './consumer-checks.js';
 import { checkCopiedWebhooks } from './copy-checks.js';
 import { checkPeers } from './peer-checks.js';
 import { checkProjections } from './projection-checks.js';
-import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
+import { checkCertificate, checkDescriptors, checkSpace, checkSync, hangingDisk } from './resource-checks.js';
 import { checkRestore, checkRestoredWebhooks } from './restore-checks.js';
 
-type ReportedParts = Pick<NodeParts, 'config' | 'channel' | 'directory' | 'space' | 'security' | 'versions'>;
+/** How long the other checks may continue after the disk has failed its test. */
+const GRACE_MS = 500;
+
+type ReportedParts = Pick<
+  NodeParts,
+  'config' | 'channel' | 'directory' | 'diskMonitor' | 'space' | 'security' | 'versions'
+>;
 
 export interface ReportedNode {
   /** Undefined until the node has joined its cluster. */
@@ -29,21 +42,16 @@ export interface ReportedNode {
 export class NodeReporter {
   private readonly parts: ReportedParts;
   private readonly node: ReportedNode;
-  private readonly probe: SyncProbe;
 
   constructor(parts: ReportedParts, node: ReportedNode) {
     this.parts = parts;
     this.node = node;
-    this.probe = new SyncProbe(parts.directory.path);
   }
 
   async report(stalledAfterMs: number): Promise<NodeReport> {
     const { config, directory, versions = SUPPORTED_VERSIONS } = this.parts;
     const member = this.node.member();
-    const [ofNode, ofStreams] = await Promise.all([
-      this.checkNode(member),
-      checkStreams(member, stalledAfterMs, config.webhooks),
-    ]);
+    const [ofNode, ofStreams] = await this.check(member, stalledAfterMs);
     const groups = member?.replication.groups;
     return {
       actorId: config.actor,
@@ -53,7 +61,7 @@ export class NodeReporter {
       linkedActorIds: [...(member?.links.states() ?? [])].flatMap(([actor, state]) => (state === 'open' ? actor : [])),
       clocks: [...(groups?.clocks.skewsMs() ?? [])].map(([actorId, ms]) => ({ actorId, skewMs: Math.round(ms) })),
       replicas: [...(groups?.all ?? [])]
-        .filter(({ members }) => members.isAdmitted)
+        .filter(({ members, isWithdrawn }) => members.isAdmitted && !isWithdrawn)
         .map(({ id, term, leader = 0, membership }) => ({
           group: id,
           term,
@@ -64,6 +72,18 @@ export class NodeReporter {
     };
   }
 
+  /** Most checks can wait for the disk, so a disk that fails its test is reported without waiting for them. */
+  private async check(member: ClusterMember | undefined, stalledAfterMs: number): Promise<[Finding[], Finding[]]> {
+    const { config, directory, diskMonitor } = this.parts;
+    if (diskMonitor.problem !== undefined) return [[hangingDisk(diskMonitor.problem)], []];
+    const others = Promise.all([this.checkNode(member), checkStreams(member, stalledAfterMs, config.webhooks)]);
+    others.catch(ignoreFailure);
+    const ofDisk = directory.disk.isOfHost === true ? await checkSync(diskMonitor, directory.path) : [];
+    const hasFailed = ofDisk.some(({ severity }) => severity === 'failure');
+    const [ofNode, ofStreams] = (await (hasFailed ? withTimeout(GRACE_MS, others) : others)) ?? [[], []];
+    return [[...ofDisk, ...ofNode], ofStreams];
+  }
+
   private async checkNode(member: ClusterMember | undefined): Promise<Finding[]> {
     const { directory, space, security } = this.parts;
     // Skip the database and append budgets, because they can be exhausted in normal operation.
@@ -71,9 +91,7 @@ export class NodeReporter {
     const backup = member && this.node.backup();
     // These can wait for a disk or the network, and the report has a deadline.
     const slow = await Promise.all([
-      ...(directory.disk.isOfHost === true
-        ? [checkSync(this.probe, directory.path), checkSpace(space, directory.path)]
-        : []),
+      directory.disk.isOfHost === true ? checkSpace(space, directory.path) : [],
       ...(member
         ? [checkRestore(directory, member), checkPeers(this.parts, member), checkCopiedWebhooks(this.parts, member)]
         : []),

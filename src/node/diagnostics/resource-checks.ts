@@ -1,28 +1,41 @@
 import { withTimeout } from '../../async/index.js';
 import { type BudgetUse, type Finding, ignoreFailure, messageOf, shellCommand } from '../../base/index.js';
-import { descriptorUsage, diskSpaceOf, type SpaceGuard, type SyncProbe } from '../../storage/index.js';
+import { type DiskMonitor, descriptorUsage, diskSpaceOf, type SpaceGuard } from '../../storage/index.js';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;
 const SLOW_SYNC_MS = 50;
+const SYNC_SAMPLES = 3;
+/** How long a check may wait for the disk. The node that collects the reports waits a little longer. */
 const HUNG_DISK_MS = 3000;
 const LOW_SPACE_SHARE = 0.1;
 const LOW_SPACE_BYTES_MAX = 10 * 1024 * MIB;
 const HIGH_USE = 0.8;
 const EXPIRY_WARNING_MS = 14 * DAY_MS;
+const KERNEL_LOG = 'journalctl --dmesg --priority warning';
 
-export async function checkSync(probe: SyncProbe, path: string): Promise<Finding[]> {
+export async function checkSync(monitor: DiskMonitor, path: string): Promise<Finding[]> {
   const found = (severity: Finding['severity'], what: string, command = 'iostat -x 1 10'): Finding[] => [
     { check: 'fsync', severity, evidence: `test writes to ${path} ${what}`, command },
   ];
   try {
-    const syncMs = await withTimeout(HUNG_DISK_MS, probe.fastestMs());
+    const syncMs = await withTimeout(HUNG_DISK_MS, fastestSyncMs(monitor));
     if (syncMs === undefined) return found('failure', `did not finish within ${HUNG_DISK_MS} ms`);
     if (syncMs <= SLOW_SYNC_MS) return [];
     return found('warning', `took at least ${Math.round(syncMs)} ms each to fsync; the limit is ${SLOW_SYNC_MS} ms`);
   } catch (error) {
-    return found('failure', `failed: ${messageOf(error)}`, 'journalctl --dmesg --priority warning');
+    return found('failure', `failed: ${messageOf(error)}`, KERNEL_LOG);
   }
+}
+
+async function fastestSyncMs(monitor: DiskMonitor): Promise<number> {
+  let fastestMs = Number.POSITIVE_INFINITY;
+  for (let sample = 0; sample < SYNC_SAMPLES; sample++) fastestMs = Math.min(fastestMs, await monitor.probeMs());
+  return fastestMs;
+}
+
+export function hangingDisk(evidence: string): Finding {
+  return { check: 'fsync', severity: 'failure', evidence, command: KERNEL_LOG };
 }
 
 export async function checkSpace(

@@ -35,6 +35,10 @@ export type HostedGroup = Pick<
 > & {
   readonly members: Pick<Members, 'committed' | 'configuredNode' | 'isAdmitted'>;
   readonly state: { readonly appliedIndex: LogIndex };
+  /** @internal */
+  readonly isWithdrawn: boolean;
+  /** @internal */
+  withdrawFor(healthyPeers: ReadonlySet<ActorId>): void;
 };
 
 /**

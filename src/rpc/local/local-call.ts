@@ -42,6 +42,10 @@ export class LocalCall implements CallContext {
     this.sentAfterMs = options.sentAfterMs;
   }
 
+  get path(): string {
+    return this.options.method.path;
+  }
+
   get signal(): AbortSignal {
     return this.cancellation.signal;
   }

@@ -67,9 +67,9 @@ export class LocalServer {
     void call.run();
   }
 
-  /** Cuts off the open calls of the selected callers. */
-  disconnect(reason: string, isSelected: (from: string) => boolean): void {
-    for (const call of this.calls) if (isSelected(call.peer)) call.cut(reason);
+  /** Cuts off the open calls of the selected callers and methods. */
+  disconnect(reason: string, isSelected: (from: string, path: string) => boolean): void {
+    for (const call of this.calls) if (isSelected(call.peer, call.path)) call.cut(reason);
   }
 
   close(): void {

@@ -2,6 +2,7 @@ import type { Caller, Finding, Member } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { authorizeCall, uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
 import { checkMembers } from './member-checks.js';
 import { checkQuorums } from './quorum-checks.js';
 import type { NodeReport, NodeResponse, Survey } from './survey.js';
@@ -13,6 +14,8 @@ const FINDINGS_PER_CHECK = 100;
 export interface NodeReports {
   readonly local: (stalledAfterMs: number) => Promise<NodeReport>;
   readonly remote: (address: string, stalledAfterMs: number) => Promise<NodeResponse>;
+  /** @internal */
+  readonly isDiskHealthy?: () => Promise<boolean>;
 }
 
 export interface DiagnosticsRequest {
@@ -28,10 +31,13 @@ export interface Diagnostics {
 
 /** Health checks of the whole cluster. They use only local state and direct calls, so they need no quorum. */
 export class DiagnosticsUseCases {
+  /** @internal Whether a node's disk completes a test write promptly. It may not respond if that disk hangs. */
+  readonly checkDisk: Call<NodeRequest, boolean>;
   private readonly view: () => ClusterView;
   private readonly reports: NodeReports;
 
-  constructor(view: () => ClusterView, reports: NodeReports) {
+  constructor(view: () => ClusterView, reports: NodeReports, dispatcher: Dispatcher) {
+    this.checkDisk = dispatcher.register(OPERATIONS.checkDisk, () => reports.isDiskHealthy?.() ?? true);
     this.view = view;
     this.reports = reports;
   }
