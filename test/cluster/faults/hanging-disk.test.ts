@@ -27,7 +27,6 @@ test(
     const once = () =>
       cluster.client({ hosts: victim.address }).append([{ namespace: '/once' }], { idempotencyKey: 'k' });
     const { id } = await once();
-    // The leader recognizes a retry only after it has applied the first attempt, which needs its own disk.
     const retried = once();
     const waiting = fetch(`http://127.0.0.1:${victim.port + 1000}/v1/streams/default/events?last=1`);
     assert.equal((await waiting).status, 503);
