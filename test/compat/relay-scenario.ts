@@ -389,6 +389,7 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   for (const each of nodes.all) await each.service.activity.get(ADMIN);
   await service.status.write(ADMIN, { stream, actor, events: [{ topic: 'nodes', type: 'up', data: { actor } }] });
   await service.cluster.hasLetGo(ADMIN, { stream: '', actor, seat: { actor: 9, instance: '0'.repeat(32) }, group: 0 });
+  await service.diagnostics?.checkDisk?.(ADMIN, { stream: '', actor });
   if (service.backupProgress !== undefined)
     await backups(
       follower,
