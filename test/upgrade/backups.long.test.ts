@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
@@ -68,23 +68,26 @@ test('a backup of a8c31cb restores into a running cluster, whole or up to an eve
   assert.deepEqual(await Promise.all([whole, part].map(contentsOf)), expected);
 });
 
-/** The nodes of release 0.4.0, each with a backup that it began. */
+/** Released nodes, each with a backup that it began, and the warnings of its restore. */
 const CONTINUED = [
-  ['standalone', 'backup'],
-  ['streams', 'backup-all'],
-  ['tagged', 'backup-tagged'],
-  ['erased', 'backup-erasures'],
-  ['erased', 'backup-purged'],
-  ['imported', 'backup-imported'],
-  ['restored', 'backup-restored'],
-  ['uploading', 'bucket'],
+  ['d3fca2f', 'standalone', 'backup'],
+  ['d3fca2f', 'streams', 'backup-all'],
+  ['d3fca2f', 'tagged', 'backup-tagged'],
+  ['d3fca2f', 'erased', 'backup-erasures'],
+  ['d3fca2f', 'erased', 'backup-purged'],
+  ['d3fca2f', 'imported', 'backup-imported'],
+  ['d3fca2f', 'restored', 'backup-restored'],
+  ['d3fca2f', 'uploading', 'bucket'],
+  ['68dee4a', 'erased', 'backup-purged'],
+  ['68dee4a', 'jobs', 'backup-jobs', 'stream default has a gap: retention deleted events 1 to 203 before their backup'],
+  ['68dee4a', 'uploading', 'bucket'],
 ];
 
-for (const [name, backup] of CONTINUED)
-  test(`the fixture d3fca2f/${name} continues its ${backup}, which then restores whole`, async (context) => {
-    const fixture = new Unpacked(context, `d3fca2f/${name}`);
+for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
+  test(`the fixture ${release}/${name} continues its ${backup}, which then restores whole`, async (context) => {
+    const fixture = new Unpacked(context, `${release}/${name}`);
     const url = backup === 'bucket' ? fixture.bucketUrl : undefined;
-    const backupDirectory = url ?? join(new Unpacked(context, `d3fca2f/${backup}`).folder, 'backup');
+    const backupDirectory = url ?? join(new Unpacked(context, `${release}/${backup}`).folder, 'backup');
     const uploads = url ? ['--backup-url', url, '--backup-interval', '200ms'] : [];
     const node = fixture.addNode(await freePort(), ['--no-webhooks', ...uploads], EmbeddedNode);
     await fixture.start();
@@ -92,14 +95,14 @@ for (const [name, backup] of CONTINUED)
     const { id: endAt } = await client.produce(EVENT);
     if (url) await untilUploaded(client, { url });
     else {
-      const all = backup === 'backup-all' ? ['--all'] : [];
+      const all = existsSync(join(backupDirectory, '@streams')) ? ['--all'] : [];
       const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address]);
       assert.deepEqual([code, stderr], [0, '']);
     }
     const { warnings } = await restoreInto({ client, backupDirectory, sourceStream: 'default', stream: 'copy' });
     const eventsOf = async (stream: string) =>
       (await toArray(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
-    assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), []]);
+    assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), expectedWarnings]);
     const findings = (await client.diagnose()).filter(({ check, stream }) => check === 'backup' && stream !== 'copy');
     assert.deepEqual(findings, []);
   });

@@ -1,9 +1,10 @@
-/** Checks the `bucket` section of a fixture's expected data, which describes a continuous backup. */
+/** Checks the `bucket` and `incomplete` sections of a fixture's expected data, which describe a continuous backup. */
 import assert from 'node:assert/strict';
+import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { listBackupHistories, verifyBackupHistory } from '../../src/offline/index.js';
-import { assertContains, assertNoOtherKeys, type Expected } from './expected.js';
+import { assertContains, assertNoOtherKeys, type Expected, type ExpectedIncomplete } from './expected.js';
 import type { Unpacked } from './fixtures.js';
 
 function locationOf({ bucketUrl, folder }: Unpacked, key?: string): { url: string; backupKey: string | undefined } {
@@ -16,6 +17,17 @@ export async function assertHistories(fixture: Unpacked, { bucket }: Expected): 
   const { key, histories, ...others } = bucket;
   assertNoOtherKeys(others);
   assertContains(await listBackupHistories(locationOf(fixture, key)), histories);
+}
+
+export async function assertIncomplete(fixture: Unpacked, { lost, ...expected }: ExpectedIncomplete): Promise<void> {
+  const verify = async (): Promise<object> => {
+    const { damages, streams } = await verifyBackupHistory(locationOf(fixture));
+    const ends = streams.map(({ stream, lastCounter, confirmed }) => [stream, { lastCounter, confirmed }]);
+    return { isDamaged: damages.length > 0, streams: Object.fromEntries(ends) };
+  };
+  const before = await verify();
+  renameSync(join(fixture.folder, 'lost-delta'), join(fixture.folder, 'bucket', lost));
+  assert.deepEqual({ before, after: await verify() }, expected);
 }
 
 /** Stops the node. It must have continued the last history or, after a restore, started its successor. */

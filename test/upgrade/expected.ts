@@ -71,6 +71,20 @@ export interface ExpectedCsv {
   readonly events: number;
 }
 
+/** A consumer group that has used up its rate limit, and its pending events. */
+export interface ExpectedQuota {
+  readonly group: string;
+  readonly usedUntil: string;
+  readonly ids: readonly string[];
+}
+
+/** What the verification of a bucket finds before and after the file `lost-delta` is put back as `lost`. */
+export interface ExpectedIncomplete {
+  readonly lost: string;
+  readonly before: object;
+  readonly after: object;
+}
+
 export interface Expected {
   readonly release: string;
   readonly nodes: readonly ExpectedNode[];
@@ -89,6 +103,13 @@ export interface Expected {
   readonly tagged?: Readonly<Record<string, { readonly purged?: readonly string[] }>>;
   /** version-6.ts defines the keys. */
   readonly version6?: Readonly<Record<string, object>>;
+  /** version-7.ts defines the other keys. */
+  readonly version7?: Readonly<Record<string, { readonly quota?: ExpectedQuota }>>;
+  /** A limit of events that the idempotency keys in `tagged` must survive. */
+  readonly cutTo?: number;
+  /** A recurring schedule that was set without a cluster key. */
+  readonly unprotected?: { readonly node: ExpectedNode; readonly schedule: string };
+  readonly incomplete?: ExpectedIncomplete;
   readonly bucket?: { readonly key?: string; readonly histories: readonly { readonly id: string }[] };
   readonly csv?: ExpectedCsv;
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
@@ -97,6 +118,7 @@ export interface Expected {
 const CHECKED_KEYS = [
   ...['release', 'nodes', 'needsKey', 'beforeStart', 'afterStart', 'webhookPort', 'embedded'],
   ...['access', 'worker', 'streams', 'derived', 'tagged', 'version6', 'bucket', 'csv'],
+  ...['version7', 'cutTo', 'unprotected', 'incomplete'],
 ];
 
 export function expectedOf(fixture: string): Expected {

@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
 import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
+import { systemClock } from '../../src/raft-group/index.js';
 import { copyOf } from '../storage/fixture.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { flotilla } from '../support/processes/command-process.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
+import { TestKey } from '../support/processes/secure-cluster.js';
 import { until } from '../support/until.js';
-import { assertHistories, assertUploaded } from './bucket.js';
+import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
 import { assertDerived, assertDerivedAgain } from './derived.js';
 import {
   assertContains,
@@ -27,6 +29,7 @@ import {
 import { FIXTURES, filesIn, toArray, Unpacked } from './fixtures.js';
 import { assertTagged, assertTaggedAgain } from './tagged.js';
 import { assertVersion6, assertVersion6Again } from './version-6.js';
+import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.js';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {
@@ -71,12 +74,52 @@ for (const name of archives) {
     await assertUploaded(fixture, connect('default'), expected);
   });
 
-  const { embedded, needsKey } = expected;
+  const { embedded, needsKey, incomplete, cutTo, unprotected } = expected;
   if (needsKey !== undefined)
     test(`the fixture ${name} does not start without its cluster key`, async (context) => {
       const fixture = new Unpacked(context, name);
       addNode(fixture, needsKey);
       await assert.rejects(fixture.start(), /Add --cluster-key FILE, or add --insecure to run unsecured/);
+    });
+
+  if (incomplete !== undefined)
+    test(`the fixture ${name} reports what its bucket lacks`, (context) =>
+      assertIncomplete(new Unpacked(context, name), incomplete));
+
+  const quota = expected.version7?.default?.quota;
+  if (quota !== undefined)
+    test(`the fixture ${name} keeps the used slots of its rate limit`, async (context) => {
+      const offsetMs = Date.parse(quota.usedUntil) - 3_600_000 - Date.now();
+      context.mock.method(systemClock, 'utcMs', () => Date.now() + offsetMs);
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      await assertQuotaUsed(fixture.client(), quota);
+    });
+
+  if (cutTo !== undefined)
+    test(`the fixture ${name} keeps its idempotency keys after retention and a restart`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      await fixture.client().setStream({ maxEvents: cutTo });
+      const first = join(fixture.dataDir, 'node-1/groups/1/segments/0000000001');
+      await until('the first segment is deleted', () => !existsSync(first));
+      await fixture.stop();
+      await fixture.start();
+      assert.equal((await fixture.client().stream()).events, cutTo);
+      await assertTaggedAgain(fixture.client(), expected.tagged?.default ?? assert.fail('the fixture has no keys'));
+    });
+
+  if (unprotected !== undefined)
+    test(`a producer may delete the schedule of the fixture ${name} once the node is secured`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      const { ca, identity } = new TestKey(fixture.folder, 'cluster.key');
+      const { node, schedule } = unprotected;
+      addNode(fixture, { port: node.port, args: [...node.args, '--cluster-key', 'cluster.key'] });
+      await fixture.start();
+      const admin = fixture.client({ ca, identity });
+      const { secret } = await admin.access.createKey('producer', [{ actions: ['append'] }]);
+      await fixture.client({ ca, apiKey: secret }).recurring(schedule).delete();
+      await assert.rejects(admin.recurring(schedule).info(), { code: 'NOT_FOUND' });
     });
 
   if (embedded === undefined) continue;
@@ -92,9 +135,9 @@ for (const name of archives) {
 
 /** Checks all streams, appends an event to each, and returns their events. */
 async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Expected): Promise<Map<string, unknown>> {
-  const { streams, derived = {}, tagged = {}, version6 = {}, csv, webhookPort } = expected;
+  const { streams, derived = {}, tagged = {}, version6 = {}, version7 = {}, csv, webhookPort } = expected;
   // A stream whose counters depend on the time of the test is described only in the other sections.
-  const names = Object.keys({ ...streams, ...derived, ...tagged, ...version6 });
+  const names = Object.keys({ ...streams, ...derived, ...tagged, ...version6, ...version7 });
   assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), names.toSorted());
   const written = new Map<string, unknown>();
   for (const stream of names) {
@@ -111,6 +154,7 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
       assert.equal(nextCounter, Math.max(ancestors?.at(-1)?.nextCounter ?? 0, contents.nextCounter) + 1);
     }
     await assertVersion6(client, version6[stream] ?? {});
+    await assertVersion7(client, version7[stream] ?? {});
     if (csv !== undefined && stream === 'default') await assertFileImport(fixture, client, csv);
     written.set(stream, await eventsOf(client));
   }
@@ -124,6 +168,7 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     await assertDerivedAgain(client, expected.derived?.[stream] ?? {});
     await assertTaggedAgain(client, expected.tagged?.[stream] ?? {});
     await assertVersion6Again(client, expected.version6?.[stream] ?? {});
+    await assertVersion7Again(client, expected.version7?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
     if (contents.settings !== undefined) assertContains((await client.stream()).settings, contents.settings);

@@ -15,8 +15,8 @@ const HTTP_OFFSET = 1000;
 const SLICE = 100;
 const SLICES_PER_BLOCK = HTTP_OFFSET / SLICE;
 const SLICES = SLICES_PER_BLOCK * Math.floor((LAST - FIRST) / (2 * HTTP_OFFSET));
-/** The nodes in test/fixtures have fixed ports in this block. */
-const FIXTURE_BLOCK = 22_000;
+/** The nodes in test/fixtures have fixed ports in these two blocks. */
+const FIXTURE_PORTS = { first: 22_000, last: 25_999 };
 /** This process's current slice. It is replaced when it runs out of ports. */
 let own = takeSlice();
 
@@ -53,7 +53,7 @@ async function takeSlice(): Promise<number> {
   for (let tries = 0; tries < SLICES; tries++) {
     const slice = (process.pid + tries) % SLICES;
     const first = FIRST + Math.floor(slice / SLICES_PER_BLOCK) * 2 * HTTP_OFFSET + (slice % SLICES_PER_BLOCK) * SLICE;
-    if (first >= FIXTURE_BLOCK && first < FIXTURE_BLOCK + HTTP_OFFSET) continue;
+    if (first >= FIXTURE_PORTS.first && first <= FIXTURE_PORTS.last) continue;
     const server = createServer().unref();
     server.listen({ port: first, host: '127.0.0.1', exclusive: true });
     try {
