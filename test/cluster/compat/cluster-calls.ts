@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { VERSION_4, VERSION_5, VERSION_6 } from '../../../src/base/index.js';
+import { VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
 import type { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -7,6 +7,7 @@ import { useStream } from './stream-calls.js';
 import { useVersion4 } from './version-4-calls.js';
 import { useVersion5 } from './version-5-calls.js';
 import { useBackupStatus, useVersion6 } from './version-6-calls.js';
+import { useVersion7 } from './version-7-calls.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -44,6 +45,7 @@ export async function relayEveryCall(roles: Roles): Promise<void> {
     await useVersion6(relayed, roles.defineEvents);
     await useBackupStatus(relayed, 'remote');
   }
+  if (version >= VERSION_7) await useVersion7(relayed, roles.defineEvents);
   await until('the leader reports the lag', async () =>
     (await client.stream()).replicas.every(({ lag }) => lag !== null),
   );

@@ -1,11 +1,12 @@
 import { test } from 'node:test';
-import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6 } from '../../../src/base/index.js';
 import { rollingUpgradeFrom } from './rolling-upgrade.js';
 
 const RELEASES = [
   { release: 'ad8c9e0', version: FIRST_VERSION, callCount: 58 },
   { release: '9d5ed7a', version: VERSION_4, callCount: 71 },
   { release: '1e824f7', version: VERSION_5, callCount: 85 },
+  { release: 'd3fca2f', version: VERSION_6, callCount: 109 },
 ] as const;
 
 for (const origin of RELEASES)

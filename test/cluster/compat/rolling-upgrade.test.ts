@@ -1,8 +1,9 @@
 import { test } from 'node:test';
-import { VERSION_6 } from '../../../src/base/index.js';
+import { VERSION_7 } from '../../../src/base/index.js';
+import { LAST_RELEASE } from './release-build.js';
 import { rollingUpgradeFrom } from './rolling-upgrade.js';
 
 test(
   'a cluster of the last release is upgraded node by node under load, with a rollback',
-  rollingUpgradeFrom({ release: 'd3fca2f', version: VERSION_6, callCount: 109 }),
+  rollingUpgradeFrom({ release: LAST_RELEASE, version: VERSION_7, callCount: 110 }),
 );

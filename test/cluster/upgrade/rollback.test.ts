@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
-import { VERSION_4, VERSION_5, VERSION_6 } from '../../../src/base/index.js';
+import { VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
@@ -104,7 +104,8 @@ test(
 const ROLLBACKS = [
   ['9d5ed7a', VERSION_4, VERSION_5, /manifest has format 3/, /snapshot has format 4/],
   ['1e824f7', VERSION_5, VERSION_6, /manifest has format 4/, /snapshot has format 5/],
-  ['d3fca2f', VERSION_6, VERSION_6 + 1, /manifest has format 5/, /snapshot has format 6/],
+  ['d3fca2f', VERSION_6, VERSION_7, /manifest has format 5/, /snapshot has format 6/],
+  ['68dee4a', VERSION_7, VERSION_7 + 1, /manifest has format 6/, /snapshot has format 7/],
 ] as const;
 
 for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)
