@@ -1,18 +1,26 @@
-/** Chooses the long tests of a CI run. Together they take over an hour on two cores, so only a release runs all. */
+/** Chooses the tests of a CI run. All long tests take over an hour on two cores, so only a release runs them all. */
 import { execFileSync } from 'node:child_process';
-import { isLong, sharesOf } from './sets.mjs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isLong, runsAlone, SETS, secondsOf } from './sets.mjs';
 
 /** The prefixes of the long tests that every run includes. */
 export const ALWAYS = [
+  // Consensus, storage, the index and consumer groups.
+  'test/sim/',
+  'test/storage/',
+  'test/stream/',
   // Recovery and erasure.
   'test/cluster/operations/restore-drills.',
   'test/cluster/operations/total-loss.',
   'test/cluster/erasure/',
   'test/cluster/membership/',
+  'test/features/erasure/',
   // The data and the programs of earlier releases.
   'test/upgrade/fixtures.',
   'test/upgrade/backups.',
   'test/cluster/compat/rolling-upgrade.',
+  'test/cluster/compat/released-clients.',
   'test/cluster/compat/node-surface.',
   'test/compat/',
   // The cost of every read on an aged store.
@@ -22,39 +30,60 @@ export const ALWAYS = [
   'test/house/sets.',
 ];
 
-/** The total duration of a share of files. Three files run at a time, so a share takes about two minutes. */
-export const SHARE_SECONDS = 360;
+/** The number of files that run at a time on two cores. */
+const JOBS = 3;
+/** Changed files are added while the tests are expected to end within this time. The fixed set is never cut. */
+export const BUDGET_MINUTES = 28;
 
 /**
- * Returns the standard tests, those in `ALWAYS`, one share of the long tests that relate to `changedPaths`, and one
- * share of the others. Successive values of `turn` choose successive shares.
+ * Selects the standard tests that `npm test` does not run, those in `ALWAYS`, and as many of the changed long tests as
+ * fit the budget, shortest first. `omitted` lists the changed ones that do not fit.
  */
-export function ciSet(files, { changedPaths, turn } = currentChange()) {
-  const optional = files.filter((file) => isLong(file) && !ALWAYS.some((prefix) => file.startsWith(prefix)));
-  const folders = new Set(changedPaths.filter((path) => /^(src|cli|bench)\//.test(path)).flatMap(foldersOf));
-  const isRelated = (file) => changedPaths.includes(file) || foldersOf(file).some((name) => folders.has(name));
-  const chosen = [optional.filter(isRelated), optional.filter((file) => !isRelated(file))].flatMap((candidates) => {
-    const shares = sharesOf(candidates, SHARE_SECONDS);
-    return shares[turn % shares.length] ?? [];
+export function ciSet(files, changed) {
+  const isFixed = (file) => (isLong(file) ? ALWAYS.some((prefix) => file.startsWith(prefix)) : !SETS.quick(file));
+  const selected = files.filter(isFixed);
+  const omitted = [];
+  const candidates = files.filter((file) => isLong(file) && !isFixed(file) && changed.includes(file));
+  for (const file of candidates.sort((a, b) => minutesOf([a]) - minutesOf([b])))
+    (minutesOf([...selected, file]) <= BUDGET_MINUTES ? selected : omitted).push(file);
+  return { selected: files.filter((file) => selected.includes(file)), omitted: omitted.sort() };
+}
+
+/** Returns the expected duration of a run on two cores. */
+export function minutesOf(files) {
+  return (secondsOf(files.filter(runsAlone)) + secondsOf(files.filter((file) => !runsAlone(file))) / JOBS) / 60;
+}
+
+/** Returns the last commit that is a day older than HEAD, or the last release if that is newer: it passed all tests. */
+export function defaultBase(root) {
+  const dayBefore = Number(git(root, 'log', '-1', '--format=%ct')) - 24 * 60 * 60;
+  const dayOld = linesOf(git(root, 'rev-list', '-1', `--min-age=${dayBefore}`, 'HEAD'));
+  const releases = readdirSync(join(root, 'test/compat/releases'));
+  return git(root, 'rev-list', '-1', '--ignore-missing', ...dayOld, ...releases).trim() || 'HEAD';
+}
+
+/** Returns the test files of the working tree that differ from `base` in more than their path and their imports. */
+export function changedTests(root, base) {
+  const tests = ['--', 'test/*.test.ts'];
+  const changes = linesOf(git(root, 'diff', '--name-status', '--find-renames', '--diff-filter=AMR', base, ...tests));
+  const edited = changes.flatMap((line) => {
+    const [status, before, path = before] = line.split('\t');
+    if (status === 'A') return path;
+    const [old, current] = [git(root, 'show', `${base}:${before}`), readFileSync(join(root, path), 'utf8')];
+    return withoutImports(old) === withoutImports(current) ? [] : path;
   });
-  return files.filter((file) => !optional.includes(file) || chosen.includes(file));
+  return [...edited, ...linesOf(git(root, 'ls-files', '--others', '--exclude-standard', ...tests))];
 }
 
-/** A feature has the same folder name in every layer and in the tests. `test/cluster` holds tests of all layers. */
-function foldersOf(path) {
-  return path
-    .replace(/^(src|test\/cluster|test)\//, '')
-    .split('/')
-    .slice(0, -1);
+/** Drops whole statements, because the formatter sorts and wraps them by their paths. */
+function withoutImports(source) {
+  return source.replace(/^import [^;]*;\s*|\bimport\(\s*'[^']*'\s*\)/gm, '');
 }
 
-/** Compares the working tree with CI_BASE, or else with the last commit that is a day older than HEAD. */
-function currentChange() {
-  const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trim();
-  const dayBefore = Number(git('log', '-1', '--format=%ct')) - 24 * 60 * 60;
-  const base = process.env['CI_BASE'] || git('rev-list', '-1', `--min-age=${dayBefore}`, 'HEAD') || 'HEAD';
-  return {
-    changedPaths: git('diff', '--name-only', base, '--').split('\n'),
-    turn: Number(git('rev-list', '--count', 'HEAD')),
-  };
+function git(cwd, ...args) {
+  return execFileSync('git', args, { cwd, encoding: 'utf8' });
+}
+
+function linesOf(text) {
+  return text.split('\n').filter((line) => line !== '');
 }

@@ -15,7 +15,7 @@ import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
 import { bundleCommand } from './bundle-command.mjs';
-import { ciSet } from './ci-set.mjs';
+import { changedTests, ciSet, defaultBase } from './ci-set.mjs';
 import { compile, compiledPath } from './compile.mjs';
 import { recordDurations } from './durations.mjs';
 import { batchesOf, isLong, runsAlone, SETS } from './sets.mjs';
@@ -127,7 +127,7 @@ function abbreviate(message) {
 /** Returns the selected test files, relative to the root, in a fixed order. */
 function chosen(args) {
   const all = testFiles('test');
-  if (args.join() === 'ci') return ciSet(all);
+  if (args.join() === 'ci') return chosenForCi(all);
   if (isSelection(args)) return all.filter(SETS[args[0] ?? 'all']);
   const paths = args.map((path) => relative(ROOT, resolve(invokedFrom, path)).replaceAll(sep, '/'));
   const unknown = paths.find((path) => !all.some((file) => file === path || file.startsWith(`${path}/`)));
@@ -135,6 +135,15 @@ function chosen(args) {
     return all.filter((file) => paths.some((path) => file === path || file.startsWith(`${path}/`)));
   fail(`${unknown} matches no test file; pass a set (${Object.keys(SETS).join(', ')}, ci) or paths below test/`);
   return [];
+}
+
+function chosenForCi(all) {
+  const { selected, omitted } = ciSet(all, changedTests(ROOT, process.env['CI_BASE'] || defaultBase(ROOT)));
+  if (omitted.length > 0) {
+    const command = ['node test/run.mjs', ...omitted].join(' \\\n  ');
+    process.stderr.write(`test: these changed files do not fit into CI's time; run them yourself:\n${command}\n`);
+  }
+  return selected;
 }
 
 function isSelection(args) {

@@ -68,7 +68,7 @@ function groupOf(file) {
 }
 
 /** Divides files, in order, into shares of at most `seconds`. A longer file forms its own share. */
-export function sharesOf(files, seconds) {
+function sharesOf(files, seconds) {
   const shares = [];
   for (const file of files) {
     const last = shares.at(-1);

@@ -1,12 +1,13 @@
 /** Checks which test files `npm test`, CI and a release run. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ALWAYS, ciSet, SHARE_SECONDS } from '../ci-set.mjs';
+import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../ci-set.mjs';
 import { batchesOf, SETS, secondsOf } from '../sets.mjs';
+import { scratchDirectory } from '../storage/fixture.js';
 import { houseFiles } from './tidy-rules.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
@@ -42,31 +43,64 @@ test('the quick set covers every layer, and a failover of real nodes', () => {
   assert.ok(quick.includes('test/smoke/failover.test.ts'));
 });
 
-test('CI always runs the standard tests, the drills, the fixtures and the rolling upgrade', () => {
+test('with npm test, CI always runs the standard tests and the safety set', () => {
   for (const prefix of ALWAYS)
     assert.ok(
       ALL.some((file) => file.startsWith(prefix)),
       `no test starts with ${prefix}`,
     );
-  assert.deepEqual(without(ALL.filter(isRequired), listed('ci')), []);
+  assert.deepEqual(without(ALL.filter(isRequired), [...listed('quick'), ...listed('ci')]), []);
+  const safety = ALL.filter((file) => /^test\/(sim|storage|stream|features\/erasure)\/|released-clients\./.test(file));
+  assert.deepEqual(without(safety.filter(SETS.long), ciSet(ALL, []).selected), []);
 });
 
-test('successive CI runs cover every file, each within its budget', () => {
-  // A file that exceeds a share runs instead of one.
-  const shareOf = (file: string) => Math.min(secondsOf([file]), SHARE_SECONDS);
-  for (const changedPaths of [[], ['src/storage/log/scrubber.ts'], houseFiles(ROOT)]) {
-    const runs = Array.from({ length: 40 }, (_, turn) => ciSet(ALL, { changedPaths, turn }));
-    assert.deepEqual(without(ALL, [...new Set(runs.flat())]), []);
-    for (const run of runs)
-      assert.ok(run.reduce((sum, file) => sum + (isRequired(file) ? 0 : shareOf(file)), 0) <= 2 * SHARE_SECONDS);
-  }
+test('CI adds a changed long test, and no other', () => {
+  const files = ['test/package/npx.test.ts', 'test/package/python.test.ts', 'test/sim/coverage.long.test.ts'];
+  assert.deepEqual(ciSet(files, []), { selected: files.slice(2), omitted: [] });
+  assert.deepEqual(ciSet(files, [files[1]]), { selected: files.slice(1), omitted: [] });
 });
 
-test('CI runs a changed long test, and those of a changed folder', () => {
-  const changedPaths = ['src/objects/encryption.ts', 'test/package/python.test.ts'];
-  for (const turn of [0, 1, 2]) {
-    const expected = ['test/objects/servers.long.test.ts', 'test/package/python.test.ts'];
-    assert.deepEqual(without(expected, ciSet(ALL, { changedPaths, turn })), []);
+test('if every file has changed, CI keeps its budget and reports the longest ones as omitted', () => {
+  const fixed = ciSet(ALL, []).selected;
+  const { selected, omitted } = ciSet(ALL, ALL);
+  assert.ok(minutesOf(selected) <= Math.max(BUDGET_MINUTES, minutesOf(fixed)));
+  assert.deepEqual(without(fixed, selected), []);
+  assert.deepEqual([...ALL.filter(SETS.quick), ...selected, ...omitted].sort(), ALL.toSorted());
+  const each = (files: string[]) => files.map((file) => minutesOf([file]));
+  assert.ok(Math.max(...each(without(selected, fixed))) <= Math.min(...each(omitted)));
+});
+
+test('edits since the last release count as changes, but moves, imports and further commits do not', async (context) => {
+  const cwd = await scratchDirectory(context);
+  const config = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false'].flatMap((each) => [
+    '-c',
+    each,
+  ]);
+  const git = (...args: string[]) => execFileSync('git', [...config, ...args], { cwd, encoding: 'utf8' }).trim();
+  const pathOf = (name: string) => `test/a/${name}.test.ts`;
+  const write = (name: string, head: string) =>
+    writeFileSync(join(cwd, pathOf(name)), head + `${name}();\n`.repeat(50));
+  const imports = "import { a } from './a.js';\nimport { b } from './b.js';\nawait import('./c.js');\n";
+  mkdirSync(join(cwd, 'test/a'), { recursive: true });
+  for (const name of ['deleted', 'edited', 'imports', 'moved', 'reworked']) write(name, imports);
+  git('init', '-q');
+  git('add', '.');
+  git('commit', '-qm', 'Release');
+  mkdirSync(join(cwd, 'test/compat/releases', git('rev-parse', '--short', 'HEAD')), { recursive: true });
+
+  git('rm', '-q', pathOf('deleted'));
+  for (const name of ['added', 'edited', 'reworked']) write(name, `${imports}more();\n`);
+  for (const name of ['imports', 'moved'])
+    write(name, "import { b } from './b.js';\nimport {\n  a,\n} from './z/a.js';\nawait import('./z/c.js');\n");
+  for (const name of ['moved', 'reworked']) git('mv', pathOf(name), pathOf(`${name}.long`));
+  git('add', '.');
+  write('untracked', '');
+  for (let commits = 0; commits < 3; commits++) {
+    assert.deepEqual(
+      changedTests(cwd, defaultBase(cwd)),
+      ['added', 'edited', 'reworked.long', 'untracked'].map(pathOf),
+    );
+    git('commit', '--allow-empty', '-qm', 'Change');
   }
 });
 
