@@ -101,9 +101,11 @@ function listCommand(): Command {
 
 const RUNNING = 'running';
 
-function stateText({ paused, failing, declined, missed, throttled, postponed, heldKeys }: GroupInfo): string {
+function stateText(group: GroupInfo): string {
+  const { paused, blockedReason, failing, declined, missed, throttled, postponed, heldKeys } = group;
   const states = [
     paused && 'paused',
+    blockedReason && `blocked (${blockedReason})`,
     failing > 0 && `${failing} failing`,
     declined > 0 && `${declined} declined`,
     missed > 0 && `${missed} missed`,

@@ -306,7 +306,8 @@ async function change(
   await printResult(settings.flag('json') ? webhook : tableOf(rowsOf(webhook)));
 }
 
-function activeText({ failing }: WebhookInfo): string {
+function activeText({ failing, blockedReason }: WebhookInfo): string {
+  if (blockedReason) return `blocked (${blockedReason})`;
   return failing > 0 ? `${failing} failing` : 'running';
 }
 

@@ -70,6 +70,10 @@ export const WARNINGS = {
     cause: 'An imported row has a key for its time but no value, so it gets the time of the import.',
     remedy: 'Check the name of the column. If a row has no time, omit the key.',
   },
+  FLOTILLA_GROUP_BLOCKED: {
+    cause: 'A consumer group has paused, because there is no disk space for the outcomes of its jobs.',
+    remedy: 'Free disk space. Deliveries resume automatically.',
+  },
   FLOTILLA_GROUP_FULL: {
     cause: 'Failed or postponed jobs have reached a [limit](consumer-groups.md#limits), so new events wait.',
     remedy: 'Retry or park those jobs.',

@@ -92,6 +92,7 @@ export function responseOf(response: proto.ConsumeResponse['response']): proto.C
     followsChanges: false,
     defersCommits: false,
     full: false,
+    blockedReason: '',
     skipped: 0,
   };
 }

@@ -147,6 +147,7 @@ export function groupToProto(group: GroupInfo): proto.Group {
     throttled: group.throttled ?? 0,
     postponed: group.postponed ?? 0,
     heldKeys: group.heldKeys ?? 0,
+    blockedReason: group.blockedReason ?? '',
     missed: group.missed ?? 0,
     missedGlobs: [...(group.missedGlobs ?? [])],
     members: members.map(({ name = '', ...member }) => ({ name, ...member })),
@@ -220,6 +221,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
       ...responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs }),
       full: answer.isFull === true,
       skipped: answer.skipped ?? 0,
+      blockedReason: answer.blockedReason ?? '',
     };
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
   const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;

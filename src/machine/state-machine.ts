@@ -30,8 +30,10 @@ export interface Command {
   readonly eventCount: number;
   /** Whether the command is appended regardless of the state, without any lookup. */
   readonly isUnconditional?: boolean;
-  /** Whether this command is accepted on a nearly full disk, even though other commands of its kind are rejected. */
+  /** Whether a leader with a full disk accepts this command, unlike others of its kind. A majority must have space. */
   readonly isTakenUnderPressure?: boolean;
+  /** @internal Whether it holds only a consumer group's progress, which a leader that is low on space accepts. */
+  readonly isProgress?: boolean;
   /** Overrides the record's log time, in UTC milliseconds. Defaults to the time of the append. */
   readonly appendedMs?: number;
 }

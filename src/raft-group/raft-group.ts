@@ -9,7 +9,7 @@ import {
   type TimeBound,
 } from '../base/index.js';
 import { type Command, type Proposed, type StateMachine, traitsOf } from '../machine/index.js';
-import type { AppendResult, DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
+import type { AppendResult, DiskPressure, Message, RaftCore, Role, SpaceNeed } from '../raft/index.js';
 import { type Checkpoint, type LogRecord, type LogTail, type Membership, plainSizeOf } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
@@ -21,7 +21,7 @@ import { Members } from './members.js';
 import type { CurrentRedaction, Divergence, LinkState } from './ports.js';
 import { AdmissionQueue } from './requests/admission-queue.js';
 import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
-import { Proposer } from './requests/proposer.js';
+import { DISK_SHORTAGES, diskNearlyFull, Proposer } from './requests/proposer.js';
 import type { Deadline } from './time/deadlines.js';
 import type { GroupTime } from './time/group-time.js';
 
@@ -322,6 +322,23 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
    */
   roleChanged(signal?: AbortSignal): Promise<void> {
     return this.parts.roles.changed(signal);
+  }
+
+  /** @internal Describes why this leader has no disk space for a record. Undefined if it has. */
+  diskShortage(need: SpaceNeed): string | undefined {
+    const shortage = this.core.diskShortage(need);
+    return shortage && DISK_SHORTAGES[shortage];
+  }
+
+  /** @internal Throws DISK_NEARLY_FULL if this leader has no disk space for a record. */
+  requireSpace(need: SpaceNeed): void {
+    const shortage = this.diskShortage(need);
+    if (shortage !== undefined) throw diskNearlyFull(shortage);
+  }
+
+  /** @internal When a proposal was last refused for lack of disk space. */
+  get diskRefusalMs(): number {
+    return this.proposer.diskRefusalMs;
   }
 
   // Inputs

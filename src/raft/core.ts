@@ -7,7 +7,7 @@ import {
   isOnlyVoter,
   type MemberChange,
 } from './configuration.js';
-import { type EventRejection, eventRejection } from './disk-pressure.js';
+import { diskShortage, type EventRejection, eventRejection, type SpaceNeed } from './disk-pressure.js';
 import { contradictedIndex } from './divergence.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
@@ -335,8 +335,13 @@ export class RaftCore {
   }
 
   /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */
-  eventRejection(): EventRejection | undefined {
-    return eventRejection(this.server);
+  eventRejection(need: SpaceNeed = 'events'): EventRejection | undefined {
+    return eventRejection(this.server, need);
+  }
+
+  /** @internal */
+  diskShortage(need: SpaceNeed): ReturnType<typeof diskShortage> {
+    return diskShortage(this.server, need);
   }
 
   /** Returns where the next append to a follower starts, or undefined if none may be sent now. */

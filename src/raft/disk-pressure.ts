@@ -1,7 +1,7 @@
 import type { ActorId } from '../base/index.js';
 import type { Append, EntryInfo, HeartbeatResult } from './messages.js';
 import type { Progress } from './progress.js';
-import { wakeLeader } from './quiescence.js';
+import { isQuiesced, wakeLeader } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState } from './server-state.js';
 import { isResponsive } from './sparse-heartbeats.js';
@@ -81,15 +81,38 @@ export function yieldUnderPressure(server: ServerState, role: LeaderRole): boole
 /** Why a leader currently rejects events. `yielding` means that it is transferring leadership to another server. */
 export type EventRejection = 'yielding' | 'own disk' | 'majority';
 
-/** Returns undefined if disk pressure does not prevent proposing events. */
-export function eventRejection(server: ServerState): EventRejection | undefined {
-  const { role } = server;
+/**
+ * What a record is for, which decides how much of the leader's reserve it may use. New `events` need an `ok` disk. The
+ * `progress` of consumers may use a `low` one, and a `cleanup` that lets retention free space even a `full` one.
+ * Followers cannot tell these apart.
+ */
+export type SpaceNeed = 'events' | 'progress' | 'cleanup';
+
+/** Returns whose disk has no space for a record, if this server leads. Changes no state. */
+export function diskShortage(server: ServerState, need: SpaceNeed): Exclude<EventRejection, 'yielding'> | undefined {
+  const { role, diskPressure } = server;
   if (role.name !== 'leader') return undefined;
-  const takes = (actor: ActorId): boolean => actor === server.self || role.progress.get(actor)?.diskPressure !== 'full';
-  const isUnderPressure = server.diskPressure !== 'ok';
-  if (!isUnderPressure && isQuorum(server.configuration, takes)) return undefined;
+  if (need === 'events' ? diskPressure !== 'ok' : need === 'progress' && diskPressure === 'full') return 'own disk';
+  let isAnyFull = false;
+  for (const progress of role.progress.values()) isAnyFull ||= progress.diskPressure === 'full';
+  if (!isAnyFull && diskPressure === 'ok') return undefined;
+  // A refused record would block all later entries, including those that free space.
+  const takes = (actor: ActorId): boolean => {
+    const progress = role.progress.get(actor);
+    if (progress === undefined) return actor === server.self;
+    // Replicas fill together, so a leader under pressure waits for a report.
+    if (progress.diskPressure === 'full' || (diskPressure !== 'ok' && progress.confirmedRound === 0)) return false;
+    return !isAnyFull || (progress.linkOpen && (isQuiesced(server) || isResponsive(server, role, actor)));
+  };
+  return isQuorum(server.configuration, takes) ? undefined : 'majority';
+}
+
+/** Returns undefined if disk pressure does not prevent proposing a record. */
+export function eventRejection(server: ServerState, need: SpaceNeed): EventRejection | undefined {
+  const { role } = server;
+  const shortage = diskShortage(server, need);
+  if (role.name !== 'leader' || shortage === undefined) return undefined;
   // Followers report their disks in heartbeat responses, so the leader must be awake.
   wakeLeader(server, role);
-  if (!isUnderPressure) return 'majority';
-  return yieldUnderPressure(server, role) ? 'yielding' : 'own disk';
+  return shortage === 'own disk' && yieldUnderPressure(server, role) ? 'yielding' : shortage;
 }

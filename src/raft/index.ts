@@ -2,7 +2,7 @@
 
 export * from './configuration.js';
 export * from './core.js';
-export type { EventRejection } from './disk-pressure.js';
+export type { EventRejection, SpaceNeed } from './disk-pressure.js';
 export type { HardState, Outbound, PersistStep } from './durability.js';
 export type { AppendPlan, ChangeRejection, SnapshotPlan } from './leader.js';
 export * from './messages.js';

@@ -144,3 +144,17 @@ test('a quiesced follower with a full disk rejects the append that wakes it', ()
   assert.equal(cluster.logOf(3), '1:no-op');
   assert.equal(cluster.node(1).core.commitIndex, 2);
 });
+
+test('no record may use the reserve if the only reachable follower is full', () => {
+  const cluster = led();
+  cluster.diskPressure(2, 'full');
+  cluster.diskPressure(3, 'low');
+  beat(cluster);
+  cluster.diskPressure(1, 'low');
+  const { core } = cluster.node(1);
+  const refusals = () => [core.eventRejection('progress'), core.eventRejection('cleanup')];
+  assert.deepEqual(refusals(), [undefined, undefined]);
+  cluster.crashed(3);
+  beat(cluster, 15);
+  assert.deepEqual(refusals(), ['majority', 'majority']);
+});

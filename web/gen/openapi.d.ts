@@ -2226,6 +2226,7 @@ export interface operations {
                                 inFlight: number;
                                 name?: string;
                             }[];
+                            blockedReason?: string;
                         }[];
                         next?: string;
                     };
@@ -2363,6 +2364,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -2453,6 +2455,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -2612,6 +2615,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -2712,6 +2716,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -2803,6 +2808,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -2894,6 +2900,7 @@ export interface operations {
                             inFlight: number;
                             name?: string;
                         }[];
+                        blockedReason?: string;
                     };
                 };
             };
@@ -3382,6 +3389,7 @@ export interface operations {
                                 tag?: string;
                             }[];
                             createdBy?: string;
+                            blockedReason?: string;
                         }[];
                         next?: string;
                     };
@@ -3508,6 +3516,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };
@@ -3583,6 +3592,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };
@@ -3729,6 +3739,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };
@@ -3845,6 +3856,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };
@@ -3921,6 +3933,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };
@@ -4043,6 +4056,7 @@ export interface operations {
                             tag?: string;
                         }[];
                         createdBy?: string;
+                        blockedReason?: string;
                     };
                 };
             };

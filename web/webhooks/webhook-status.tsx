@@ -5,6 +5,7 @@ import { Status } from '../ui/layout.js';
 
 export function WebhookStatus({ webhook }: { webhook: Webhook }): VNode {
   if (webhook.pausedFor) return <Status tone="warning" label="Paused" />;
+  if (webhook.blockedReason) return <Status tone="bad" label="No disk space" />;
   if (webhook.failing > 0) return <FailingStatus count={webhook.failing} />;
   return webhook.parked > 0 ? <ParkedStatus count={webhook.parked} /> : <Status tone="good" label="Active" />;
 }

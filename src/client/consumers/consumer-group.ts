@@ -311,7 +311,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 }
 
-const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted'>, string>> = {
+const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted' | 'no-space'>, string>> = {
   timeout: ' within ackTimeoutMs, so it will be redelivered; raise ackTimeoutMs or call extend()',
   none: ', which will be redelivered',
   sent: ' whose delivery may already be settled; if it is not, the event will be redelivered',
@@ -324,7 +324,7 @@ const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted'>, string>
 function warnOfFirstFailure(group: string): (error: unknown, delivery: unknown, kind: FailureKind) => void {
   const warned = new Set<FailureKind>();
   return (error, _, kind) => {
-    if (kind === 'interrupted' || warned.has(kind)) return;
+    if (kind === 'interrupted' || kind === 'no-space' || warned.has(kind)) return;
     warned.add(kind);
     const detail = error instanceof Error ? error.stack : inspect(error);
     const message = `a consumer in group ${group} failed to handle an event${CONSEQUENCES[kind]}`;

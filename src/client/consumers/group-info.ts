@@ -20,6 +20,8 @@ export interface GroupInfo extends FilterInfo {
   readonly generation: number;
   /** Whether deliveries are paused. */
   readonly paused: boolean;
+  /** Set while deliveries wait for disk space. They resume automatically, and `paused` does not change. */
+  readonly blockedReason?: string;
   /** The number of events after the group's position, matching or not, plus parked events being replayed. */
   readonly lag: number;
   /** The number of matching events that are not yet settled. Use it to scale workers. */
@@ -73,12 +75,13 @@ export interface GroupInfo extends FilterInfo {
 
 export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
   if (group?.settings === undefined) throw incomplete();
-  const { settings, ...state } = group;
+  const { settings, blockedReason, ...state } = group;
   const { filter, order, orderBy, derivedOrder: _, rateLimit, holdOnPark, ...numbers } = settings;
   if (filter === undefined) throw incomplete();
   const keys = orderRulesFromProto(orderBy).map((rule) => (rule.tag === undefined && rule.namespace) || rule);
   return {
     ...state,
+    ...(blockedReason && { blockedReason }),
     members: state.members.map(({ name, ...member }) => (name === '' ? member : { ...member, name })),
     ...filterInfoFrom(filter),
     order: GROUP_ORDERS[order - 1] ?? 'namespace',

@@ -104,6 +104,7 @@ export const PROGRESS_KEYS = [
   ...'backlog backlogAgeMs backlogComplete backlogCountedThrough missed missedGlobs throttled postponed heldKeys'.split(
     ' ',
   ),
+  'blockedReason',
 ];
 
 const CREATION = { start: 'any', growFilter: 'boolean', applySettings: 'boolean' } as const;

@@ -3,7 +3,7 @@ import { warnOnce } from '../warnings.js';
 
 /** Emits the process warnings that the leader has attached to a message for a consumer. */
 export function emitGroupWarnings(
-  { full, skipped, response }: proto.ConsumeResponse,
+  { full, skipped, blockedReason, response }: proto.ConsumeResponse,
   stream: string,
   group: string,
 ): void {
@@ -12,6 +12,12 @@ export function emitGroupWarnings(
       'FLOTILLA_GROUP_FULL',
       `consumer group "${group}" has reached its memory limit, so new events wait behind its failed or postponed ` +
         'jobs; nothing is lost: retry or park those jobs',
+    );
+  const blocked = response?.$case === 'joined' ? response.value.blockedReason : blockedReason;
+  if (blocked)
+    warnOnce(
+      'FLOTILLA_GROUP_BLOCKED',
+      `${describe(stream, group)} has paused, because ${blocked}; it resumes when you free disk space`,
     );
   if (skipped > 0)
     warnOnce(

@@ -21,6 +21,8 @@ export class Job implements DeliveryActions {
   isOverdue = false;
   /** Whether the last settlement failed because of the leader or the connection. */
   hasLostLeader = false;
+  /** Whether the leader has refused a settlement for lack of disk space. */
+  lacksSpace = false;
   /** The state of the handler's settlement. */
   answer: 'none' | 'sent' | 'confirmed' = 'none';
   private acknowledged: Promise<unknown> | undefined = undefined;
@@ -136,6 +138,7 @@ export class Job implements DeliveryActions {
   /** Handles a failed settlement. Another settlement may be sent, unless the outcome of this one is unknown. */
   rejected({ code, uncertain }: FlotillaError): void {
     this.hasLostLeader = uncertain || code === 'NOT_LEADER' || code === 'NO_LEADER' || code === 'SHUTTING_DOWN';
+    this.lacksSpace = code === 'DISK_NEARLY_FULL';
     if (uncertain) return;
     if (code === 'DELIVERY_EXPIRED') this.lose(leaseExpired());
     this.answer = 'none';

@@ -15,9 +15,9 @@ import { JobQueue } from './job-queue.js';
 
 /**
  * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted its lease.
- * Otherwise the handler threw, and this is the state of the delivery's settlement.
+ * `no-space`: a disk is nearly full. Otherwise the handler threw, and this is the state of the delivery's settlement.
  */
-export type FailureKind = 'interrupted' | 'timeout' | Job['answer'];
+export type FailureKind = 'interrupted' | 'timeout' | 'no-space' | Job['answer'];
 
 export interface WorkerOptions<Out, In> {
   readonly handler: (delivery: Delivery<Out, In>) => unknown;
@@ -268,6 +268,7 @@ export class Worker<Out, In> {
     // Libraries report an aborted signal with errors of any type. A bug shows again when the event is redelivered.
     if (job.lost !== undefined) return job.isOverdue ? 'timeout' : 'interrupted';
     if (job.hasLostLeader) return 'interrupted';
+    if (job.lacksSpace && job.isOpen) return 'no-space';
     return this.group.context.closing.aborted && isCancellation(error) ? 'interrupted' : job.answer;
   }
 }

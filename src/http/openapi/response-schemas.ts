@@ -229,24 +229,29 @@ const PROGRESS = {
   skipped: count('events deleted by retention before processing'),
 };
 
-export const GROUP = object({
-  name: TEXT,
-  settings: object(
-    { ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) },
-    { ...ORDER_BY, derivedOrder: FLAG, rateLimit: object({ max: COUNT, perMs: COUNT }), holdOnPark: FLAG },
-  ),
-  generation: count('incremented by each reset'),
-  paused: FLAG,
-  ...PROGRESS,
-  inFlight: COUNT,
-  declined: count('events that no connected consumer knows'),
-  throttled: count('ready events that wait for the rate limit'),
-  postponed: count('events that consumers have postponed'),
-  heldKeys: count('ordering keys that parked events hold'),
-  missed: count('events that were passed before the filter matched them'),
-  missedGlobs: listOf(TEXT),
-  members: listOf(object({ address: TEXT, inFlight: COUNT }, { name: TEXT })),
-});
+const BLOCKED = { blockedReason: text('why deliveries have paused until there is disk space') } as const;
+
+export const GROUP = object(
+  {
+    name: TEXT,
+    settings: object(
+      { ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) },
+      { ...ORDER_BY, derivedOrder: FLAG, rateLimit: object({ max: COUNT, perMs: COUNT }), holdOnPark: FLAG },
+    ),
+    generation: count('incremented by each reset'),
+    paused: FLAG,
+    ...PROGRESS,
+    inFlight: COUNT,
+    declined: count('events that no connected consumer knows'),
+    throttled: count('ready events that wait for the rate limit'),
+    postponed: count('events that consumers have postponed'),
+    heldKeys: count('ordering keys that parked events hold'),
+    missed: count('events that were passed before the filter matched them'),
+    missedGlobs: listOf(TEXT),
+    members: listOf(object({ address: TEXT, inFlight: COUNT }, { name: TEXT })),
+  },
+  BLOCKED,
+);
 export const GROUPS = page('groups', GROUP);
 export const DELIVERY = object({ deliveryId: COUNT, attempt: COUNT, event: EVENT });
 export const DELIVERIES = object({ deliveries: listOf(DELIVERY) });
@@ -290,8 +295,8 @@ const CREATOR = {
   createdBy: text('such as "API key shop"; shown only to that account and to administrators'),
 } as const;
 
-export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDER_BY, ...CREATOR });
-export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDER_BY, ...CREATOR });
+export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDER_BY, ...CREATOR, ...BLOCKED });
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDER_BY, ...CREATOR, ...BLOCKED });
 export const WEBHOOKS = page('webhooks', WEBHOOK);
 
 export const REVOCATION = object(

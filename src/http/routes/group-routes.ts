@@ -381,6 +381,7 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
     acknowledged: info.acknowledged,
     redelivered: info.redelivered,
     paused: info.paused ?? false,
+    blockedReason: info.blockedReason,
     inFlight: info.inFlight,
     members: info.members.map(({ address, name, inFlight }) => ({ address, name, inFlight })),
     skipped: info.skipped,

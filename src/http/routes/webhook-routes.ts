@@ -197,6 +197,7 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof response
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
     failing: info.failing ?? 0,
+    blockedReason: info.blockedReason,
     ...(orderBy && { orderBy }),
     headerNames: info.headerNames ?? [],
     uniqueIds: info.uniqueIds ?? false,

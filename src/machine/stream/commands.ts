@@ -303,6 +303,7 @@ export function appendCommand(
     savedBytes: plainLengthOf(body.body) - body.body.byteLength,
     eventCount: body.count,
     isTakenUnderPressure: schedule?.freesSpace === true,
+    isProgress: body.count === 0 && progress !== undefined && progress.group !== '',
     body,
     stamp,
     lastEvents,

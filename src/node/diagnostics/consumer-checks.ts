@@ -52,6 +52,8 @@ async function checkGroup(
       `is not delivering, because the stream's leader runs with --no-webhooks; its backlog is ${backlog}`,
       'webhook show',
     );
+  } else if (stats.blockedReason !== undefined && backlog > 0) {
+    add(`has paused with a backlog of ${backlog}, because ${stats.blockedReason}`, show);
   } else if (failure !== undefined && backlog + parked > 0) {
     add(`${isPaused ? 'is paused' : 'is failing'} with a backlog of ${backlog}: ${failure}`, 'webhook attempts');
   } else if (failing > 0) {

@@ -10,6 +10,18 @@ import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal }
 
 const BUSY_COMMANDS = 8;
 
+export const DISK_SHORTAGES = {
+  'own disk': "the leader's disk is nearly full, and no other node can take over",
+  majority: 'the disks of a majority are nearly full',
+} as const;
+
+export function diskNearlyFull(shortage: string): FlotillaError {
+  return new FlotillaError(
+    'DISK_NEARLY_FULL',
+    `${shortage}: nothing was proposed; appends resume automatically when you free disk space`,
+  );
+}
+
 /**
  * Appends commands to the leader's log and reports their outcomes. If their kind allows it, commands that arrive in one
  * event loop iteration share an entry. There is no linger timer.
@@ -17,6 +29,8 @@ const BUSY_COMMANDS = 8;
 export class Proposer<C extends Command, M extends StateMachine> {
   /** Whether many commands shared the last entry. */
   isBusy = false;
+  /** When a command was last refused for lack of disk space. */
+  diskRefusalMs = Number.NEGATIVE_INFINITY;
   private readonly parts: Pick<
     GroupParts<C, M>,
     'self' | 'kind' | 'core' | 'log' | 'clock' | 'inbox' | 'observer' | 'activeVersion' | 'time' | 'settings'
@@ -86,21 +100,17 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /** Returns the error for a command that must be rejected because of disk pressure, if any. */
-  private diskPressureError({ kind, isTakenUnderPressure }: C): FlotillaError | undefined {
-    if (isTakenUnderPressure === true || traitsOf(kind).isTakenUnderPressure === true) return undefined;
-    const refusal = this.parts.core.eventRejection();
+  private diskPressureError({ kind, isTakenUnderPressure, isProgress }: C): FlotillaError | undefined {
+    if (traitsOf(kind).isTakenUnderPressure === true) return undefined;
+    const refusal = this.parts.core.eventRejection(
+      isTakenUnderPressure ? 'cleanup' : isProgress ? 'progress' : 'events',
+    );
     if (refusal === undefined) return undefined;
     // Run a turn, because the check may have started a leadership transfer or woken the leader to poll the disks.
     this.flushTask.schedule();
     if (refusal === 'yielding') return notLeader();
-    const disks =
-      refusal === 'own disk'
-        ? "the leader's disk is nearly full, and no other node can take over"
-        : 'the disks of a majority are nearly full';
-    return new FlotillaError(
-      'DISK_NEARLY_FULL',
-      `${disks}: nothing was proposed; appends resume automatically when you free disk space`,
-    );
+    this.diskRefusalMs = this.parts.clock.nowMs();
+    return diskNearlyFull(DISK_SHORTAGES[refusal]);
   }
 
   /**

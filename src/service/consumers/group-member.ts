@@ -202,6 +202,7 @@ export class MemberSession {
         changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
         full: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs, isFull: true }),
         skipped: (ackTimeoutMs, skipped) => void this.send({ kind: 'changed', ackTimeoutMs, skipped }),
+        blocked: (ackTimeoutMs, blockedReason) => void this.send({ kind: 'changed', ackTimeoutMs, blockedReason }),
       }),
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))

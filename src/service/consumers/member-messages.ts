@@ -57,6 +57,8 @@ export type MemberAnswer =
       readonly isFull?: true;
       /** @internal */
       readonly skipped?: number;
+      /** @internal */
+      readonly blockedReason?: string;
     }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
   | {

@@ -37,6 +37,8 @@ export interface ConsumerPort {
   full?(ackTimeoutMs: number): void;
   /** @internal Like `full`, if retention has deleted unsettled events. `total` counts all of them so far. */
   skipped?(ackTimeoutMs: number, total: number): void;
+  /** @internal Like `full`, if deliveries have paused for lack of disk space. */
+  blocked?(ackTimeoutMs: number, reason: string): void;
   /**
    * Called when the consumer group's filter or order changes. Unless it returns true, the consumer's session and its
    * leases end.

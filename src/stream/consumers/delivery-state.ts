@@ -39,7 +39,7 @@ export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in Del
   },
   settling: {
     closed: 'The commit succeeds',
-    leased: 'The commit fails. The lease is renewed, so that the consumer can try again',
+    leased: 'The commit fails, and does not wait for space. The lease is renewed, so that the consumer can try again',
   },
   backoff: {
     queued: 'The delay ends, or an operator retries it',
@@ -48,7 +48,7 @@ export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in Del
   },
   parking: {
     closed: 'The commit succeeds. Or it fails, and the event was removed or carried, or the runner has stopped',
-    backoff: 'The commit fails. The delay is `backoffMaxMs`',
+    backoff: 'The commit fails, and does not wait for space. The delay is `backoffMaxMs`',
     queued: 'The commit fails, and the stored `backoffMaxMs` is 0, which the APIs do not allow',
   },
   closed: {},

@@ -45,7 +45,7 @@ function stallOf(observed: Observed): Stall {
     return ageMs > LIMITS.pausedWaitMs ? { stalledMs: ageMs, cause: 'paused' } : { stalledMs: 0 };
   if (waits === undefined || members.length === 0)
     return { stalledMs: backlog > postponedCountOf(group, clock) ? ageMs : 0 };
-  if (stats.isFull) return { stalledMs: ageMs };
+  if (stats.isFull || stats.blockedReason !== undefined) return { stalledMs: ageMs };
   const { ownMs, behindMs } = waits.heads.some(({ history }) => history?.isPostponed)
     ? longestWaits(waits, clock)
     : { ownMs: ageMs, behindMs: 0 };

@@ -82,11 +82,13 @@ export class LocalGroup {
   runnerStats(state: ConsumerGroup): RunnerStats {
     if (this.runner !== undefined) return this.runner.stats;
     const expired = expiredReplaysOf(state, firstOf(this.options.group).firstCounter).length;
+    const blockedReason = this.options.group.diskShortage('progress');
     return {
       inFlight: 0,
       members: [],
       declined: 0,
       skipped: state.skipped + expired + this.skipsOf(state).whileIdle(),
+      ...(blockedReason && { blockedReason }),
     };
   }
 
@@ -117,6 +119,8 @@ export class LocalGroup {
 
   /** Runs `store`, which changes the filter or the order, when all earlier progress has been applied. */
   async whileSuspended(before: ConsumerGroup, store: () => Promise<void>): Promise<void> {
+    // A failed suspension would stop the runner, which may hold outcomes that wait for space.
+    if (this.runner !== undefined) this.options.group.requireSpace('progress');
     // A webhook finishes its requests before it joins again, so its runner can simply stop.
     if (before.webhook !== undefined) this.runner?.stop(changedGroup(this.name));
     const { running } = this;

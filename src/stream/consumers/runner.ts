@@ -17,6 +17,7 @@ import { type AppendProgress, ProgressCommitter } from './progress-committer.js'
 import { RateLimiter } from './rate-limiter.js';
 import type { RateWindow } from './rate-window.js';
 import { Settlements } from './settlements.js';
+import { SpacePause } from './space-pause.js';
 import { loadEvents, nextToLoad } from './unloaded-events.js';
 import { type SourceOptions, WorkingSet } from './working-set.js';
 
@@ -47,6 +48,8 @@ export interface RunnerStats {
   readonly heldKeys?: number;
   /** @internal Set if waiting jobs leave no room for new events. */
   readonly isFull?: true;
+  /** @internal Why deliveries have paused until there is disk space. */
+  readonly blockedReason?: string;
 }
 
 /** What the events in memory are waiting for. */
@@ -68,6 +71,7 @@ export class Runner {
   private readonly workingSet: WorkingSet;
   private readonly settlements: Settlements;
   private readonly losses: LossNotices;
+  private readonly space: SpacePause;
   private joins = 0;
   private readonly ending = new AbortController();
   private idleTimer: Timer | undefined;
@@ -101,7 +105,14 @@ export class Runner {
       ignoreFailure(error);
     };
     this.workingSet = new WorkingSet({ source: options, onReadFailed, dispatch: () => this.dispatch(), ...shared });
+    this.space = new SpacePause(options.log.group, (reason) => {
+      if (reason !== undefined)
+        for (const { port } of dispatcher.members) port.blocked?.(dispatcher.settings.ackTimeoutMs, reason);
+      this.dispatchTask.schedule();
+    });
     this.settlements = new Settlements({
+      raftGroup: options.log.group,
+      space: this.space,
       groupName: group.name,
       clock,
       leases,
@@ -133,6 +144,7 @@ export class Runner {
       ...(postponed > 0 && { postponed }),
       ...(heldKeys > 0 && { heldKeys }),
       ...(this.workingSet.isFull && { isFull: true }),
+      ...(this.space.reason && { blockedReason: this.space.reason }),
     };
   }
 
@@ -217,6 +229,7 @@ export class Runner {
 
   /** Parks the selected events unless they are running, and returns their number. */
   async parkNow(ids: readonly EventId[], isVisible: (open: OpenEvent) => boolean): Promise<number> {
+    this.options.log.group.requireSpace('events');
     const isSelected = selecting(ids);
     const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
     const { dispatcher } = this;
@@ -271,6 +284,7 @@ export class Runner {
     const { settings, isPaused = false } = group;
     const { dispatcher } = this;
     this.workingSet.update(group);
+    this.space.update();
     if (settings === dispatcher.settings && isPaused === this.isPaused) return;
     dispatcher.settings = settings;
     this.isPaused = isPaused;
@@ -282,6 +296,7 @@ export class Runner {
   /** Treats erased events as settled. An erased event that a consumer holds may still be acknowledged. */
   erase(counters: CounterSet): void {
     this.workingSet.erase(counters, this.settlements.held());
+    this.settlements.erasures++;
     const erased = this.leases.all().filter(({ key }) => counters.has(key));
     for (const member of this.dispatcher.members) {
       const ids = erased.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open));
@@ -297,6 +312,7 @@ export class Runner {
     this.options.onStopped();
     this.idleTimer?.cancel();
     this.settlements.stop();
+    this.space.stop();
     this.dispatcher.stopDraining();
     this.dispatcher.limiter?.stop();
     this.workingSet.stop();
@@ -328,8 +344,9 @@ export class Runner {
   }
 
   private dispatch(): void {
-    if (this.isPaused) this.dispatcher.limiter?.reservations?.want(0);
-    if (this.isSuspended || this.isPaused) return;
+    const isPaused = this.isPaused || this.space.reason !== undefined;
+    if (isPaused) this.dispatcher.limiter?.reservations?.want(0);
+    if (this.isSuspended || isPaused) return;
     this.dispatcher.dispatch();
     if (this.dispatcher.hasQueued) this.progress.unblock();
     this.workingSet.wake();
@@ -348,7 +365,8 @@ export class Runner {
   private scheduleIdleStop(): void {
     if (this.dispatcher.members.size > 0) return;
     this.idleTimer = this.options.clock.after(LIMITS.abandonedGroupMs, () => {
-      if (this.leases.size + this.workingSet.backoffs.size > 0 || this.progress.isBusy) this.scheduleIdleStop();
+      const isBusy = this.progress.isBusy || this.space.reason !== undefined;
+      if (this.leases.size + this.workingSet.backoffs.size > 0 || isBusy) this.scheduleIdleStop();
       else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
     });
   }

@@ -2,6 +2,7 @@ import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../bas
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
+import type { StreamGroup } from '../stream-group.js';
 import { shortReason } from '../system-copy.js';
 import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from './consumer.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
@@ -10,26 +11,35 @@ import { endLostLeases, type LossCause } from './lost-leases.js';
 import type { OpenEvent } from './open-event.js';
 import { parkedCopy } from './parked.js';
 import { NO_CHANGES, type ProgressCommitter } from './progress-committer.js';
+import { suggestsRefusedAppend } from './reported-errors.js';
+import type { SpacePause } from './space-pause.js';
 import type { WorkingSet, WorkingSetOptions } from './working-set.js';
 
 export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' | 'dispatcher' | 'signal' | 'plan'> {
   readonly groupName: string;
   readonly clock: Clock;
+  readonly raftGroup: StreamGroup;
+  readonly space: SpacePause;
   readonly leases: DeliveryLeases;
   readonly workingSet: WorkingSet;
 }
 
 /** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
 const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
+const OVERLOAD_RETRY_MS = 100;
 
 /** Decides and commits the outcome of each delivery, whether its consumer responds, times out or leaves. */
 export class Settlements {
+  /** The number of erasures so far. */
+  erasures = 0;
   private readonly options: SettlementsOptions;
   private readonly progress: ProgressCommitter;
   private readonly leases: DeliveryLeases;
   private readonly dispatcher: DeliveryDispatcher;
   private readonly workingSet: WorkingSet;
   private readonly parking = new Set<OpenEvent>();
+  /** By event, the delivery whose outcome the store has refused. Its failure uses no attempt. */
+  private readonly excused = new WeakMap<OpenEvent, number>();
   private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
 
   constructor(options: SettlementsOptions) {
@@ -98,21 +108,53 @@ export class Settlements {
   /** Appends the parked copy atomically with the progress. */
   async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
     if (open.isErased) return await this.retry(open, 0, report);
-    const body = parkedCopy(this.options.groupName, open, reason);
     open.moveTo('parking');
+    await this.commitParked(open, reason, report);
+  }
+
+  private async commitParked(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
+    const { erasures } = this;
+    const body = parkedCopy(this.options.groupName, open, reason);
     this.parking.add(open);
+    // The lease has ended, so the next job could be sent before a refusal arrives.
+    this.options.space.add(open);
     try {
       const changes = { ...NO_CHANGES, settled: [open], parked: 1, report };
       const { firstCounter } = await this.progress.commitWithBatch(changes, { body, isOwn: true });
       this.workingSet.parked(open, firstCounter);
     } catch (error) {
-      // The log is overloaded or the disk is full.
+      if (this.awaitsSpace(error)) {
+        this.options.space.add(open);
+        throw this.keep('events', error, () => {
+          if (this.erasures === erasures) return this.commitParked(open, reason, report);
+          // The reason and the report may quote an erased event.
+          if (!open.isErased) return this.commitParked(open, open.requireHistory().parkingReason);
+          this.parking.delete(open);
+          return this.retry(open, 0);
+        });
+      }
+      this.parking.delete(open);
       this.workingSet.redeliverAfter(this.dispatcher.settings.backoffMaxMs, open);
       throw error;
-    } finally {
-      this.parking.delete(open);
     }
+    this.parking.delete(open);
     this.workingSet.close([open]);
+  }
+
+  private awaitsSpace(error: unknown): error is FlotillaError {
+    return error instanceof FlotillaError && error.code === 'DISK_NEARLY_FULL' && !this.options.signal.aborted;
+  }
+
+  /**
+   * Commits an outcome once there is space, so that its handler need not run again. Returns the error for the consumer,
+   * whose request must not wait that long.
+   */
+  private keep(need: 'events' | 'progress', cause: FlotillaError, commit: () => Promise<unknown>): FlotillaError {
+    this.options.space.wait(need).then(commit).catch(ignoreFailure);
+    const message =
+      'a disk is nearly full, so the leader will store this outcome when you free disk space; the event is ' +
+      'redelivered if the leader changes first';
+    return new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
   }
 
   /** Sets the timer for the first lease that can expire. */
@@ -140,15 +182,24 @@ export class Settlements {
     this.scheduleExpiry();
   }
 
-  private async acknowledge(
+  private acknowledge(
     member: ConsumerState,
     settled: readonly OpenEvent[],
-    { batch, report, isDeferrable = false }: Settlement,
+    settlement: Settlement,
     refusing: Promise<unknown> | undefined,
-  ): Promise<Proposed | undefined> {
-    if (batch === undefined && settled.length === 0) return undefined;
+  ): Promise<Proposed | undefined> | undefined {
+    if (settlement.batch === undefined && settled.length === 0) return undefined;
     for (const open of settled) open.moveTo('settling');
     this.dispatcher.limiter?.started(settled);
+    return this.commitAcknowledged(member, settled, settlement, refusing);
+  }
+
+  private async commitAcknowledged(
+    member: ConsumerState,
+    settled: readonly OpenEvent[],
+    { batch, report, isDeferrable = false }: Partial<Settlement>,
+    refusing?: Promise<unknown>,
+  ): Promise<Proposed | undefined> {
     const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
     const deferred = isDeferrable && batch === undefined && !this.workingSet.waitsFor(settled) ? settled.length : 0;
     member.deferred += deferred;
@@ -160,8 +211,19 @@ export class Settlements {
       else if (batch === undefined) await this.progress.commit(changes);
       else place = await this.progress.commitWithBatch(changes, batch);
     } catch (error) {
+      // A webhook repeats its acknowledgement itself, even after its runner has stopped.
+      if (batch === undefined && report === undefined && this.awaitsSpace(error))
+        throw this.keep('progress', error, () => this.commitAcknowledged(member, settled, {}));
+      if (batch === undefined && error instanceof FlotillaError && error.code === 'TOO_MANY_REQUESTS') {
+        await new Promise<void>((resolve) => this.options.clock.after(OVERLOAD_RETRY_MS, resolve));
+        return await this.commitAcknowledged(member, settled, { report });
+      }
       // The consumer keeps the events and may settle them again.
-      for (const open of settled) open.moveTo('leased');
+      for (const open of settled) {
+        open.moveTo('leased');
+        if (error instanceof FlotillaError && error.retryable) this.excused.set(open, open.delivery);
+        if (batch !== undefined && this.awaitsSpace(error)) this.options.space.add(open);
+      }
       this.renew(settled);
       throw error;
     } finally {
@@ -169,6 +231,7 @@ export class Settlements {
     }
     for (const open of settled) this.leases.end(open);
     this.workingSet.close(settled);
+    this.options.space.update();
     return place;
   }
 
@@ -204,6 +267,8 @@ export class Settlements {
       return this.workingSet.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
     history.batchLimit = undefined;
     if (refusal.isPostponed === true) return await this.retry(open, refusal.retryMs ?? backoffMs, undefined, true);
+    if (refusal.parkedFor === undefined && (this.isExcused(open) || this.pausesForAppend(open, refusal)))
+      return this.workingSet.redeliverAfter(refusal.retryMs ?? (this.options.space.reason ? 0 : backoffMs), open);
     history.failures++;
     if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
     if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
@@ -216,7 +281,23 @@ export class Settlements {
       );
   }
 
-  private lose(lost: readonly OpenEvent[], cause: LossCause): void {
+  private isExcused(open: OpenEvent): boolean {
+    return this.excused.get(open) === open.delivery;
+  }
+
+  /** Pauses if the handler seems to have failed on an append that the stream still refuses. Returns whether it did. */
+  private pausesForAppend(open: OpenEvent, { error = '' }: Nack): boolean {
+    const { raftGroup, clock, space } = this.options;
+    const isRecent = clock.nowMs() - raftGroup.diskRefusalMs <= this.dispatcher.settings.ackTimeoutMs;
+    if (!isRecent || raftGroup.diskShortage('events') === undefined || !suggestsRefusedAppend(error)) return false;
+    space.add(open);
+    return true;
+  }
+
+  private lose(held: readonly OpenEvent[], cause: LossCause): void {
+    const lost = held.filter((open) => !this.isExcused(open));
+    for (const open of held)
+      if (this.isExcused(open)) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
     if (lost.length === 0) return;
     const charged = endLostLeases(this.leases, lost, cause);
     this.dispatcher.limiter?.started(lost);

@@ -183,6 +183,7 @@ export interface Group {
   throttled: number;
   postponed: number;
   heldKeys: number;
+  blockedReason: string;
 }
 
 export interface GroupMember {
@@ -359,6 +360,7 @@ export interface ConsumeResponse {
   defersCommits: boolean;
   full: boolean;
   skipped: number;
+  blockedReason: string;
 }
 
 export interface ExpiredDeliveries {
@@ -1775,6 +1777,7 @@ function createBaseGroup(): Group {
     throttled: 0,
     postponed: 0,
     heldKeys: 0,
+    blockedReason: "",
   };
 }
 
@@ -1845,6 +1848,9 @@ export const Group: MessageFns<Group> = {
     }
     if (message.heldKeys !== 0) {
       writer.uint32(176).int32(message.heldKeys);
+    }
+    if (message.blockedReason !== "") {
+      writer.uint32(186).string(message.blockedReason);
     }
     return writer;
   },
@@ -2036,6 +2042,14 @@ export const Group: MessageFns<Group> = {
             }
 
             message.heldKeys = reader.int32();
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.blockedReason = reader.string();
             continue;
           }
         }
@@ -3861,6 +3875,7 @@ function createBaseConsumeResponse(): ConsumeResponse {
     defersCommits: false,
     full: false,
     skipped: 0,
+    blockedReason: "",
   };
 }
 
@@ -3906,6 +3921,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     }
     if (message.skipped !== 0) {
       writer.uint32(104).uint64(message.skipped);
+    }
+    if (message.blockedReason !== "") {
+      writer.uint32(114).string(message.blockedReason);
     }
     return writer;
   },
@@ -4025,6 +4043,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.skipped = longToNumber(reader.uint64());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.blockedReason = reader.string();
             continue;
           }
         }
