@@ -257,9 +257,9 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
   metrics.logBeginIndex.set(labels, group.begin.index);
   metrics.firstCounter.set(labels, stream.state.ancestry.firstFrom(stream.first.firstCounter));
   metrics.scheduledEvents.set(labels, stream.state.schedule?.pending ?? 0);
-  const pauses = stream.recurring.all.map((each) => stream.recurring.pauseOf(each));
-  metrics.recurringSchedules.set(labels, pauses.length);
-  metrics.recurringStopped.set(labels, pauses.filter((pause) => pause !== undefined && pause !== 'manual').length);
+  const { recurring } = stream;
+  metrics.recurringSchedules.set(labels, recurring.all.length);
+  metrics.recurringStopped.set(labels, recurring.all.filter((each) => recurring.stopOf(each) !== undefined).length);
   for (const [peer, index] of group.matchIndexes() ?? []) {
     metrics.matchIndex.set({ ...labels, peer }, index);
     metrics.replicationLag.set({ ...labels, peer }, Math.max(0, group.tail.index - index));

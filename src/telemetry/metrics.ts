@@ -224,7 +224,7 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     recurringSchedules: gaugeByStream('flotilla_recurring_schedules', 'Recurring schedules, including paused ones.'),
     recurringStopped: gaugeByStream(
       'flotilla_recurring_schedules_stopped',
-      'Recurring schedules that are paused, other than on request.',
+      'Recurring schedules that are overdue, delayed by a wrong clock, or paused other than on request.',
     ),
     recurringRuns: counter('flotilla_recurring_runs_total', 'Events that this node appended for recurring schedules.'),
     scrubbedBytes: counter('flotilla_scrubbed_bytes_total', 'Size of the data that was verified in the background.'),

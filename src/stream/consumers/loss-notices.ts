@@ -8,8 +8,9 @@ import type { ProgressCommitter } from './progress-committer.js';
 /** A consumer group that cannot keep up loses events at every check of retention. */
 const NOTICE_INTERVAL_MS = 3_600_000;
 
+/** A time far in the future comes from a wrong clock, and must not stay recent until it is reached. */
 export function isRecentLoss(skippedMs: number | undefined, clock: Clock): boolean {
-  return skippedMs !== undefined && clock.utcMs() - skippedMs < LIMITS.recentLossMs;
+  return skippedMs !== undefined && Math.abs(clock.utcMs() - skippedMs) < LIMITS.recentLossMs;
 }
 
 /** Notifies consumers that retention has deleted unsettled events. */
@@ -27,7 +28,7 @@ export class LossNotices {
     this.task = new CoalescedTask(() => {
       for (const member of dispatcher.members) {
         const lastMs = this.notifiedMs.get(member);
-        if (lastMs !== undefined && (this.skippedMs ?? 0) < lastMs + NOTICE_INTERVAL_MS) continue;
+        if (lastMs !== undefined && Math.abs((this.skippedMs ?? 0) - lastMs) < NOTICE_INTERVAL_MS) continue;
         this.notifiedMs.set(member, this.skippedMs ?? 0);
         member.port.skipped?.(dispatcher.settings.ackTimeoutMs, progress.totalSkipped);
       }

@@ -23,6 +23,7 @@ import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
 import type { EventChecks } from '../event-checks.js';
 import type { StreamOptions } from '../stream-group.js';
+import { IntervalCorrector, isAhead, SCHEDULE_MARGIN_MS } from './clock-corrections.js';
 import { timingRefusalOf } from './cron-dialects.js';
 import { DueTimer } from './due-timer.js';
 import { firstOccurrence, occurrencesAround } from './occurrences.js';
@@ -73,9 +74,11 @@ export class RecurringSchedules {
     this.options = options;
     this.checks = checks;
     this.append = append;
+    const corrector = new IntervalCorrector(options, (schedule, nextMs) => this.move(schedule, nextMs));
     this.timer = new DueTimer(options, {
       nextDueMs: () => this.nextDueMs(),
       release: (reachedMs) => this.changes.run(() => this.runDue(reachedMs)),
+      onPlanned: () => void corrector.check(this.all),
     });
   }
 
@@ -106,6 +109,18 @@ export class RecurringSchedules {
   pauseOf(schedule: RecurringSchedule): RecurringPause | undefined {
     const stored = this.storedPauseOf(schedule);
     return stored ?? (this.options.accounts?.has(schedule.owner) === false ? 'revoked' : undefined);
+  }
+
+  /** Why a schedule does not run, unless it was paused on request. */
+  stopOf(schedule: RecurringSchedule): Exclude<RecurringPause, 'manual'> | 'overdue' | 'ahead' | undefined {
+    const pause = this.pauseOf(schedule);
+    if (pause !== undefined) return pause === 'manual' ? undefined : pause;
+    const { group } = this.options;
+    // A follower's copy of the next time may be outdated.
+    const now = group.role === 'leader' ? group.time.now() : undefined;
+    if (now === undefined) return undefined;
+    if (schedule.nextMs < now.earliestMs - SCHEDULE_MARGIN_MS) return 'overdue';
+    return isAhead(schedule, now.latestMs) ? 'ahead' : undefined;
   }
 
   async set(
@@ -203,6 +218,15 @@ export class RecurringSchedules {
     const schedule = this.get(target);
     await target.requireControl?.(schedule);
     return schedule;
+  }
+
+  /** Sets the next time of a running schedule, unless it has changed meanwhile. */
+  private move(schedule: RecurringSchedule, nextMs: number): Promise<void> {
+    const { name, incarnation } = schedule;
+    return this.inTurn(async (through) => {
+      if (this.storedPauseOf(schedule) === undefined && this.all.includes(schedule))
+        await this.commit({ action: 'resume', name, incarnation, nextMs }, through);
+    });
   }
 
   private named(name: string): RecurringSchedule | undefined {
