@@ -225,7 +225,7 @@ export const LIMITS = {
   unsentBytes: 48 * MiB,
   /** While other calls wait for this budget, a call whose client reads nothing for this long is ended. */
   unsentStallMs: 5_000,
-  /** Concurrent namespace listings and traces. */
+  /** Namespace listings and traces that compute a page at the same time. */
   namespaceLists: 16,
   /** The size of the names that one listing counts at a time. See `talliedNamespaces`. */
   talliedNamespaceBytes: 4 * MiB,

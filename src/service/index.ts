@@ -57,9 +57,9 @@ export type { ScheduleUseCases } from './schedule/schedule.js';
 export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
 export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
 export type { EventUseCases, GetRequest, OpenedAs } from './streams/events.js';
+export type { NamespaceSummary } from './streams/namespace-pages.js';
 export { namespaceChildren } from './streams/namespace-tree.js';
 export type {
-  NamespaceSummary,
   NamespacesRequest,
   StreamInfo,
   StreamUseCases,

@@ -22,6 +22,8 @@ export interface NamespaceListing {
    * committed records.
    */
   readonly range?: { readonly first: LogIndex; readonly last: LogIndex; readonly beforeCounter: number } | undefined;
+  /** @internal A resumed listing keeps its end, unless retention has removed events, which could hide a name in use. */
+  readonly began?: { readonly commitIndex: LogIndex; readonly firstCounter: number };
   /** @internal The caller stops after this many names, unless it is 0. */
   readonly expected?: number;
   /** @internal Each skipped name is deducted. Once it is negative, the listing ends early, and its rows are invalid. */
@@ -43,8 +45,9 @@ export async function* listNamespaces(
   slices: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
   const { log } = index;
-  const { namespaces, after, range } = listing;
-  const { last: to = log.commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
+  const { namespaces, after, range, began } = listing;
+  const { commitIndex } = began?.firstCounter === first.firstCounter ? began : log;
+  const { last: to = commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
   const from = Math.max(range?.first ?? 0, first.index + 1);
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>

@@ -70,3 +70,13 @@ it('the streaming bodies of one principal cannot use up the memory of other prin
   gone.abort();
   await refused;
 });
+
+it('a streamed upload returns its overdraft once it is within the budget again', async () => {
+  const memory = new BodyMemory(1);
+  const [streamed, other] = [1, 2].map(() => memory.open('ann', new AbortController().signal));
+  await streamed.hold(PIECE.byteLength);
+  await streamed.hold(PIECE.byteLength);
+  streamed.release(2 * PIECE.byteLength);
+  await streamed.holdBriefly(1);
+  await assert.doesNotReject(async () => await other.hold(2 * PIECE.byteLength));
+});

@@ -75,6 +75,8 @@ export class BodyShare {
     if (this.heldBytes + bytes > LIMITS.httpSmallBodyBytes)
       for (const budget of this.budgets) await budget.bytes.take(0, this.signal);
     this.count(bytes);
+    // The body is within its budget again, and may go on for days.
+    this.endOverdraft();
   }
 
   release(bytes: number): void {
@@ -87,7 +89,7 @@ export class BodyShare {
   close(): void {
     this.release(this.heldBytes);
     this.isClosed = true;
-    for (const overdraft of this.overdrafts) overdraft.release(1);
+    this.endOverdraft();
     this.onClosed();
   }
 
@@ -95,6 +97,10 @@ export class BodyShare {
     if (this.isClosed) return;
     this.heldBytes += bytes;
     for (const budget of this.budgets) budget.bytes.takeMore(bytes);
+  }
+
+  private endOverdraft(): void {
+    for (const overdraft of this.overdrafts.splice(0)) overdraft.release(1);
   }
 
   private async overdraw(): Promise<void> {

@@ -35,13 +35,13 @@ export class BackupUseCases {
 
   constructor(source: BackupSource) {
     const { dispatcher, readResources } = source;
-    this.readLog = dispatcher.registerStreaming(OPERATIONS.readLog, ({ sink, signal }, request) =>
+    this.readLog = dispatcher.registerStreaming(OPERATIONS.readLog, ({ caller, sink, signal }, request) =>
       readResources.admit(async () => {
         const stream = await findStream(source.streams, request.stream);
         requireIncarnation(stream, request.incarnation ?? '');
         const range = { stream, after: request.after, end: await committedEnd(stream) };
         await sendLog(source, range, sink, new Reader(readResources, signal));
-      }),
+      }, caller),
     );
   }
 }

@@ -164,7 +164,7 @@ async function sendParked(
   await readResources.admit(async () => {
     for await (const page of listParked(stream, request, new Reader(readResources, context.signal), access))
       await context.sink.send(page);
-  });
+  }, context.caller);
 }
 
 async function change(context: StreamContext, { name, settings }: GroupChanges): Promise<GroupInfo> {

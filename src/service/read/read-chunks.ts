@@ -220,7 +220,7 @@ function nothing(): {
   return { batches: [], encoded: undefined, mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
 }
 
-async function whileNotStalled(taken: Promise<void>): Promise<void> {
+export async function whileNotStalled(taken: Promise<void>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const stalled = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new ReaderStalled(taken)), LIMITS.readStallMs);

@@ -1,7 +1,8 @@
 import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { LogMatches } from '../../stream/index.js';
 import { plainSizeOf, type ScanResult, type ScanTask } from '../../wire/index.js';
+import { CallerShares } from '../auth/caller-shares.js';
 
 /** Worker threads that filter and encode events. */
 export interface ScanThreads {
@@ -36,14 +37,14 @@ export class ReadResources {
   });
   /** The memory budget for log records, in bytes. */
   readonly records: WeightedSemaphore;
-  /** Slots for concurrent namespace listings and traces. */
+  /** Slots for computing a page of a namespace listing or a trace. */
   readonly lists: WeightedSemaphore;
   readonly threads: ScanThreads | undefined;
   /** @internal The short reads that are waiting for a majority to confirm their end. */
   confirming = 0;
   /** @internal The number of reads since the node started. */
   startedReads = 0;
-  private open = 0;
+  private readonly open = new CallerShares();
 
   constructor(threads?: ScanThreads) {
     this.threads = threads;
@@ -60,29 +61,30 @@ export class ReadResources {
   }
 
   /** Runs a read, subject to the limit on open reads. */
-  async admit<Result>(read: () => Promise<Result>): Promise<Result> {
-    this.enter();
+  async admit<Result>(read: () => Promise<Result>, caller?: Caller): Promise<Result> {
+    this.enter(caller);
     try {
       return await read();
     } finally {
-      this.leave();
+      this.leave(caller);
     }
   }
 
   /** Counts a read as open until {@link leave}. Throws TOO_MANY_REQUESTS at the limit. */
-  enter(): void {
-    if (this.open >= LIMITS.openReads) {
+  enter(caller?: Caller): void {
+    const exceeded = this.open.exceeded(caller, 1, LIMITS.openReads);
+    if (exceeded !== undefined) {
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
-        `this node has reached its limit of ${LIMITS.openReads} open reads; close some or use another node`,
+        `this node has reached its limit of open reads (${exceeded}); close some or use another node`,
       );
     }
-    this.open++;
+    this.open.add(caller, 1);
     this.startedReads++;
   }
 
-  leave(): void {
-    this.open--;
+  leave(caller?: Caller): void {
+    this.open.add(caller, -1);
   }
 }
 
@@ -209,13 +211,26 @@ export class Reader implements TimeSlices {
     this.hold(0);
   }
 
-  /** Runs a listing of namespaces. A node runs only a few at a time. */
-  async withListing(list: () => Promise<void>): Promise<void> {
+  /** Runs a step of a listing or a trace. A node runs only a few at a time, so it must not wait for a client. */
+  async withListing<Result>(list: () => Promise<Result>): Promise<Result> {
     await this.readResources.lists.take(1, this.signal);
     try {
-      await list();
+      return await list();
     } finally {
       this.readResources.lists.release(1);
+    }
+  }
+
+  /** @internal Computes each page {@link withListing}, and holds no slot in between. */
+  async *pageByPage<Page>(pages: AsyncGenerator<Page, void, undefined>): AsyncGenerator<Page, void, undefined> {
+    try {
+      for (;;) {
+        const next = await this.withListing(() => pages.next());
+        if (next.done === true) return;
+        yield next.value;
+      }
+    } finally {
+      await pages.return();
     }
   }
 

@@ -39,43 +39,34 @@ export class TraceUseCases {
     this.trace = iterated(dispatcher.registerStreaming(OPERATIONS.trace, (...call) => this.traceHere(...call)));
   }
 
-  private async traceHere({ scope, sink, signal }: StreamingContext<TracePart>, request: TraceRequest): Promise<void> {
+  private async traceHere(
+    { caller, scope, sink, signal }: StreamingContext<TracePart>,
+    request: TraceRequest,
+  ): Promise<void> {
     const { readResources, streams } = this;
-    readResources.enter();
+    readResources.enter(caller);
     try {
       const stream = await findStream(streams, request.stream);
       const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
       const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
       const reader = new Reader(readResources, signal);
       const { index: through } = await committedEnd(stream);
-      const event = await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
+      const event = await withLeaderHint(streams, stream, async () =>
+        tracedOf(await getEvent(request, stream, reader, scope), 0),
+      );
       if (request.up !== true) await stream.index.admit({ patience: 'forward', signal });
       const trace = { event, maxDepth, stream, reader, scope };
-      const pages = request.up === true ? upwards(trace) : downwards(trace, through);
-      const parts = asOneList(limited(pages, limit), readResources, signal);
+      const pages = request.up === true ? upwards(trace) : reader.pageByPage(downwards(trace, through));
+      const parts = limited(pages, limit);
       for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
     } finally {
-      readResources.leave();
+      readResources.leave(caller);
     }
   }
 }
 
-/** Holds one of the node's slots for concurrent traces and listings while yielding the parts. */
-async function* asOneList(
-  parts: AsyncIterable<TracePart>,
-  { lists }: ReadResources,
-  signal: AbortSignal,
-): AsyncGenerator<TracePart, void, undefined> {
-  await lists.take(1, signal);
-  try {
-    yield* parts;
-  } finally {
-    lists.release(1);
-  }
-}
-
 interface Trace {
-  readonly event: Event;
+  readonly event: TracedEvent;
   readonly maxDepth: number;
   readonly stream: Stream;
   readonly reader: Reader;
@@ -87,7 +78,7 @@ async function* downwards(
   { event, maxDepth, stream, reader, scope }: Trace,
   through: LogIndex,
 ): AsyncGenerator<readonly TracedEvent[], void, undefined> {
-  yield [tracedOf(event, 0)];
+  yield [event];
   const { id } = event;
   try {
     const index = await stream.group.indexOfCounter(id.counter);
@@ -109,19 +100,23 @@ async function* upwards({
   reader,
   scope,
 }: Trace): AsyncGenerator<readonly TracedEvent[], void, undefined> {
-  let next: Event | undefined = event;
-  for (let depth = 0; next !== undefined && depth <= maxDepth; depth++) {
+  let next: TracedEvent | undefined = event;
+  while (next !== undefined && next.depth <= maxDepth) {
     if (scope?.matches(next.namespace) === false) return;
-    yield [tracedOf(next, depth)];
+    yield [next];
     next = await causeOf(next, stream, reader);
   }
 }
 
-async function causeOf({ id, parentId }: Event, stream: Stream, reader: Reader): Promise<Event | undefined> {
+async function causeOf(
+  { id, parentId, depth }: TracedEvent,
+  stream: Stream,
+  reader: Reader,
+): Promise<TracedEvent | undefined> {
   // Ignore a parent that is not older than its child, which also guarantees that the trace terminates.
   if (parentId === undefined || parentId.counter >= id.counter) return undefined;
   try {
-    return await readEvent(parentId, stream, reader);
+    return tracedOf(await readEvent(parentId, stream, reader), depth + 1);
   } catch (error) {
     if (error instanceof FlotillaError && NO_PARENT.has(error.code)) return undefined;
     throw error;

@@ -1,6 +1,7 @@
 import { type ActorId, assert, type Caller, FlotillaError, knownPermission, LIMITS } from '../../base/index.js';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
 import { permissionToProto } from '../../wire/index.js';
+import { CallerShares } from '../auth/caller-shares.js';
 
 /** The transport for forwarding calls to other nodes. */
 export interface Relay {
@@ -41,9 +42,9 @@ export class RelayedCalls {
   private readonly relay: Relay;
   private readonly handlers = new Map<string, RelayHandler>();
   /** The number of forwarded calls in flight. `streaming` counts streaming calls: reads, producers and consumers. */
-  private readonly forwarded = { calls: 0, streaming: 0 };
+  private readonly forwarded = { calls: new CallerShares(), streaming: new CallerShares() };
   /** The size of the batches that have not been written to a connection yet. */
-  private unsentBytes = 0;
+  private readonly unsentBytes = new CallerShares();
 
   constructor(relay: Relay) {
     this.relay = relay;
@@ -89,24 +90,25 @@ export class RelayedCalls {
     const { isLasting } = options;
     const kind = isLasting ? 'streaming' : 'calls';
     const limit = (isLasting ? this.relay.connections : undefined) ?? LIMITS.relayedCalls;
-    if (this.forwarded[kind] >= limit) {
-      const message = `this node is forwarding too many calls (its limit is ${limit}); use the leader`;
+    const exceeded = this.forwarded[kind].exceeded(caller, 1, limit);
+    if (exceeded !== undefined) {
+      const message = `this node is forwarding too many calls (its limit is ${exceeded}); use the leader`;
       throw new FlotillaError('TOO_MANY_REQUESTS', message, { leader: this.relay.addressOf(to) });
     }
     const { principal, accountRef } = caller;
     const permissions = caller.permissions.map(permissionToProto);
     const relay = this.relay.open(to, { ...call, principal, permissions, ...(accountRef && { accountRef }) }, options);
-    this.forwarded[kind]++;
+    this.forwarded[kind].add(caller, 1);
     let unsentBytes = 0;
     let isOver = false;
     const count = (bytes: number): void => {
       if (isOver) return;
       unsentBytes += bytes;
-      this.unsentBytes += bytes;
+      this.unsentBytes.add(caller, bytes);
     };
     return {
       send: (payload, bytes) => {
-        if (bytes > 0 && this.unsentBytes > 0 && this.unsentBytes + bytes > LIMITS.relayedBytes)
+        if (bytes > 0 && this.unsentBytes.exceeded(caller, bytes, LIMITS.relayedBytes) !== undefined)
           throw new FlotillaError(
             'TOO_MANY_REQUESTS',
             'too many requests are waiting for the leader; nothing was done: try again',
@@ -120,7 +122,7 @@ export class RelayedCalls {
         try {
           await relay.receive(onAnswer);
         } finally {
-          this.forwarded[kind]--;
+          this.forwarded[kind].add(caller, -1);
           count(-unsentBytes);
           isOver = true;
         }

@@ -237,7 +237,7 @@ export class EventUseCases {
       const reader = new Reader(readResources, ended);
       return new ReadSession({ stream, plan: chosen, sink, reader, tails, onSent }).run(snapshot, targets);
     };
-    readResources.enter();
+    readResources.enter(caller);
     metrics.readStreams.inc();
     try {
       if (channel === '') return await send(plan, signal);
@@ -248,7 +248,7 @@ export class EventUseCases {
       throw withLeader(error, streams, stream);
     } finally {
       metrics.readStreams.dec();
-      readResources.leave();
+      readResources.leave(caller);
     }
   }
 

@@ -8,7 +8,7 @@ import {
   type ValidationChanges,
 } from '../../machine/stream/index.js';
 import { FEATURES, OPERATIONS } from '../../operations/index.js';
-import { type NamespaceCount, retryIfOvertaken, type Stream } from '../../stream/index.js';
+import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
@@ -21,6 +21,7 @@ import {
   type StreamingContext,
 } from '../routing/dispatcher.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
+import { type NamespaceSummary, sendNamespaces } from './namespace-pages.js';
 import { replicasOf } from './replicas.js';
 import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
@@ -48,14 +49,6 @@ interface StreamChange extends StreamName {
 
 /** Mirrors the request in proto/flotilla/v1/namespace_service.proto. */
 export type NamespacesRequest = Pick<proto.ListNamespacesRequest, 'stream'> & Partial<proto.ListNamespacesRequest>;
-
-/** A non-empty namespace, with its event count and its first and last ids. */
-export interface NamespaceSummary {
-  readonly namespace: string;
-  readonly count: number;
-  readonly firstId: EventId;
-  readonly lastId: EventId;
-}
 
 export interface StreamUseCasesOptions {
   readonly streams: Streams;
@@ -142,11 +135,11 @@ export class StreamUseCases {
   }
 
   private async namespacesHere(
-    { scope, sink, signal }: StreamingContext<readonly NamespaceSummary[]>,
+    { caller, scope, sink, signal }: StreamingContext<readonly NamespaceSummary[]>,
     request: NamespacesRequest,
   ): Promise<void> {
     const { readResources, streams } = this;
-    readResources.enter();
+    readResources.enter(caller);
     try {
       const { after = '', limit = 0 } = request;
       const stream = await findStream(streams, request.stream);
@@ -157,15 +150,9 @@ export class StreamUseCases {
       // removed.
       await committedEnd(stream);
       await stream.index.admit({ patience: 'forward', signal });
-      await readResources.lists.take(1, signal);
-      try {
-        const rows = stream.namespaces({ namespaces, after, expected: limit }, new Reader(readResources, signal));
-        for await (const page of pagesOf(rows, limit)) await sink.send(page);
-      } finally {
-        readResources.lists.release(1);
-      }
+      await sendNamespaces(stream, { namespaces, after, limit }, sink, new Reader(readResources, signal));
     } finally {
-      readResources.leave();
+      readResources.leave(caller);
     }
   }
 }
@@ -215,21 +202,4 @@ async function previewOf(
     const [firstDeletedId, lastDeletedId] = [await idOf(firstCounter), await idOf(lastCounter)];
     return { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents };
   });
-}
-
-/** `limit` applies to all pages together. 0 means no limit. */
-async function* pagesOf(
-  rows: AsyncIterable<NamespaceCount>,
-  limit: number,
-): AsyncGenerator<NamespaceSummary[], void, void> {
-  let remaining = limit;
-  let page: NamespaceSummary[] = [];
-  for await (const { name, count, first, last } of rows) {
-    page.push({ namespace: Buffer.from(name).toString(), count, firstId: first, lastId: last });
-    if (--remaining === 0) break;
-    if (page.length < LIMITS.listedNamespaces) continue;
-    yield page;
-    page = [];
-  }
-  if (page.length > 0) yield page;
 }

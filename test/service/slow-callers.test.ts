@@ -1,0 +1,131 @@
+/** Tests that a caller who takes its time leaves a node's shared resources to others. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
+import { unrestricted } from '../../src/service/index.js';
+import { ReadResources } from '../../src/service/read/read-resources.js';
+import { TraceUseCases } from '../../src/service/read/traces.js';
+import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
+import { StreamUseCases } from '../../src/service/streams/stream-use-cases.js';
+import { packBody } from '../../src/wire/index.js';
+import { singleNodeDispatcher } from '../support/fakes/calls.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
+import { until } from '../support/until.js';
+import { readWith } from './read-fixture.js';
+
+const keyOf = (name: string): Caller => ({ ...unrestricted(name), account: { kind: 'key', name, fingerprint: '' } });
+const [SLOW, OTHER] = [keyOf('slow'), keyOf('other')];
+const NAMES = Array.from({ length: 5000 }, (_, at) => `/a/${10_000 + at}`);
+const REFUSED = { code: 'TOO_MANY_REQUESTS' };
+
+/** Each event has its own namespace, and is the child of the previous one. */
+async function node() {
+  const cluster = new TestCluster({ founders: [1] });
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  const append = async (names: readonly string[]) => {
+    const parentOf = (at: number) => (at === 0 ? undefined : { counter: counter(at), actor: actorId(1) });
+    void stream.submit(
+      packBody(names.map((namespace, at) => ({ namespace, data: Buffer.alloc(0), parentId: parentOf(at) }))),
+    );
+    await cluster.settle();
+  };
+  await append(NAMES);
+  const streams = {
+    find: () => stream,
+    seek: async () => stream,
+    leaderAddress: () => undefined,
+    memberAddresses: () => [],
+  };
+  const [readResources, dispatcher] = [new ReadResources(), singleNodeDispatcher(streams)];
+  const { namespaces } = new StreamUseCases({ streams, readResources, dispatcher, catalogue: undefined as never });
+  const { trace } = new TraceUseCases(streams, readResources, dispatcher);
+  return {
+    stream,
+    readResources,
+    append,
+    list: (caller: Caller, limit = 0) => namespaces(caller, { stream: '', limit }, new AbortController().signal),
+    trace: (id: string, up: boolean) => trace(SLOW, { stream: '', id, up }, new AbortController().signal),
+  };
+}
+
+for (const kind of ['listings', 'traces', 'upward traces'])
+  test(`stalled ${kind} do not block a listing or a read of the latest events`, async (t) => {
+    const { stream, readResources, list, trace } = await node();
+    for (let count = 0; count < LIMITS.namespaceLists; count++) {
+      const pages = kind === 'listings' ? list(SLOW) : kind === 'traces' ? trace('1.1', false) : trace('99.1', true);
+      t.after(() => pages.return());
+      await pages.next();
+    }
+    const listed: string[] = [];
+    for await (const page of list(OTHER, 1)) listed.push(...page.map(({ namespace }) => namespace));
+    assert.deepEqual(listed, NAMES.slice(0, 1));
+    const { counters } = await readWith(stream, { latest: true }, [], undefined, readResources);
+    assert.equal(counters.length, NAMES.length);
+  });
+
+test('a stalled listing closes its cursors, and resumes with the same limit and the same events', async (t) => {
+  for (const limit of [0, 4500]) {
+    const { stream, list, append } = await node();
+    const open = stream.namespaces.bind(stream);
+    let closed = 0;
+    t.mock.method(stream, 'namespaces', async function* (...terms: Parameters<typeof open>) {
+      try {
+        yield* open(...terms);
+      } finally {
+        closed++;
+      }
+    });
+    const listed: string[] = [];
+    for await (const page of list(SLOW, limit)) {
+      await until('the cursors are closed', () => closed > 0);
+      await append(['/later']);
+      listed.push(...page.map(({ namespace }) => namespace));
+    }
+    assert.deepEqual(listed, NAMES.slice(0, limit || undefined));
+    assert.ok(closed > 1);
+  }
+});
+
+test('one caller cannot hold all open reads', async () => {
+  const { readResources, list } = await node();
+  for (let count = 0; count < 0.75 * LIMITS.openReads; count++) readResources.enter(SLOW);
+  await assert.rejects(list(SLOW, 1).next(), REFUSED);
+  await list(OTHER, 1).next();
+  readResources.leave(SLOW);
+  await list(SLOW, 1).next();
+});
+
+/** Forwards calls to a node that reads nothing. */
+function forwarder(isLasting: boolean) {
+  const relayed = new RelayedCalls({
+    addressOf: () => 'leader:3000',
+    open: () => ({
+      send: () => undefined,
+      hasGoneOut: () => true,
+      cancel: () => undefined,
+      receive: async () => undefined,
+    }),
+  });
+  return (caller: Caller) => relayed.open(actorId(2), caller, { name: 'read', request: {} }, { isLasting });
+}
+
+test('one caller cannot hold all forwarded calls', async () => {
+  for (const open of [forwarder(true), forwarder(false)]) {
+    const calls = Array.from({ length: 0.75 * LIMITS.relayedCalls }, () => open(SLOW));
+    assert.throws(() => open(SLOW), { ...REFUSED, leader: 'leader:3000' });
+    open(OTHER);
+    await calls[0].receive(() => undefined);
+    open(SLOW);
+  }
+});
+
+test('one caller cannot fill the buffer for forwarded batches', async () => {
+  const open = forwarder(true);
+  const [stalled, half] = [open(SLOW), LIMITS.relayedBytes / 2];
+  await stalled.send({}, half);
+  assert.throws(() => open(SLOW).send({}, half), REFUSED);
+  await open(OTHER).send({}, half);
+  await stalled.receive(() => undefined);
+  await open(SLOW).send({}, half);
+});
