@@ -39,7 +39,7 @@ async function scheduled(timing: { everyMs: number } | { cron: string }, offsetM
 test('an interval counts as stopped until it continues from the corrected time', async () => {
   const { runsIn, findings, recurring } = await scheduled({ everyMs: 2000 });
   await runsIn(5000, 8 * HOUR);
-  await runsIn(0);
+  await runsIn(3000);
   assert.match(findings(), /future time/);
   assert.ok((await runsIn(10_000)) > 0);
   assert.equal(await runsIn(10_000), 5);
@@ -67,7 +67,7 @@ test('a schedule that was set under a wrong clock is reported, although it has n
   for (const timing of [{ cron: '0 * * * *' }, { everyMs: HOUR }]) {
     const { runsIn, findings } = await scheduled(timing, 8 * HOUR);
     assert.equal(findings(), '');
-    await runsIn(0);
+    await runsIn(2 * LIMITS.scheduleClockMs);
     assert.match(findings(), /future time/);
   }
 });

@@ -8,11 +8,11 @@ import { firstOccurrence } from './occurrences.js';
 /** How far a schedule's next time may be off, in either direction, before it counts as stopped. */
 export const SCHEDULE_MARGIN_MS = 60_000;
 
-/** Evaluating every cron expression for every scrape of the metrics would be slow. */
+/** Evaluating every cron expression at every check would be slow. */
 const upcoming = new WeakMap<Timing, { readonly afterMs: number; readonly firstMs: number }>();
 
 /** Whether the next run is later than that of a schedule that starts now. */
-export function isAhead({ timing, nextMs }: RecurringSchedule, nowMs: number): boolean {
+function isAhead({ timing, nextMs }: RecurringSchedule, nowMs: number): boolean {
   const afterMs = Math.ceil(nowMs) + SCHEDULE_MARGIN_MS;
   if (nextMs <= afterMs) return false;
   if ('everyMs' in timing) return nextMs > firstOccurrence(timing, afterMs);
@@ -32,37 +32,44 @@ export function isAhead({ timing, nextMs }: RecurringSchedule, nowMs: number): b
 type Move = (schedule: RecurringSchedule, nextMs: number) => Promise<void>;
 
 /**
- * Continues intervals from the corrected time. It waits first, because the clocks may just as well be wrong now, which
- * would cause an extra run. A cron schedule never moves back, or an occurrence could run twice.
+ * Finds the schedules that are ahead, and continues intervals from the corrected time. It waits first, because the
+ * clocks may just as well be wrong now, which would cause an extra run. A cron schedule never moves back, or an
+ * occurrence could run twice.
  */
-export class IntervalCorrector {
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'onFatal'>;
+export class ScheduleCorrector {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'onFatal'>;
   private readonly move: Move;
   /** The monotonic time since which a schedule has been ahead. */
   private readonly sinceMs = new WeakMap<RecurringSchedule, number>();
   private isChecking = false;
 
-  constructor(options: IntervalCorrector['options'], move: Move) {
+  constructor(options: ScheduleCorrector['options'], move: Move) {
     this.options = options;
     this.move = move;
   }
 
+  /** The result of the last check. */
+  isAhead(schedule: RecurringSchedule): boolean {
+    return this.sinceMs.has(schedule);
+  }
+
   async check(schedules: readonly RecurringSchedule[]): Promise<void> {
-    const { group, clock, onFatal } = this.options;
+    const { group, clock, budget, onFatal } = this.options;
     const [latestMs, checkedMs] = [group.time.now()?.latestMs, clock.nowMs()];
-    if (this.isChecking || latestMs === undefined) return;
+    if (this.isChecking || clock.isExact === true || latestMs === undefined) return;
     this.isChecking = true;
     try {
       for (const schedule of schedules) {
+        if (budget.slices.isDue) await budget.slices.next();
         const { timing } = schedule;
-        if (!('everyMs' in timing && isAhead(schedule, latestMs))) {
+        if (!isAhead(schedule, latestMs)) {
           this.sinceMs.delete(schedule);
           continue;
         }
         const sinceMs = this.sinceMs.get(schedule) ?? checkedMs;
         this.sinceMs.set(schedule, sinceMs);
         const waitedMs = checkedMs - sinceMs;
-        if (waitedMs >= trustMs(timing.everyMs))
+        if ('everyMs' in timing && waitedMs >= trustMs(timing.everyMs))
           await this.move(schedule, Math.ceil(latestMs + Math.max(0, timing.everyMs - waitedMs)));
       }
     } catch (error) {

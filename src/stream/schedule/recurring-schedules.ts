@@ -23,7 +23,7 @@ import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
 import type { EventChecks } from '../event-checks.js';
 import type { StreamOptions } from '../stream-group.js';
-import { IntervalCorrector, isAhead, SCHEDULE_MARGIN_MS } from './clock-corrections.js';
+import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
 import { timingRefusalOf } from './cron-dialects.js';
 import { DueTimer } from './due-timer.js';
 import { firstOccurrence, occurrencesAround } from './occurrences.js';
@@ -66,6 +66,7 @@ export class RecurringSchedules {
   private readonly checks: EventChecks;
   private readonly append: AppendUpdate;
   private readonly timer: DueTimer;
+  private readonly corrector: ScheduleCorrector;
   private readonly changes = new Semaphore(1);
   private waiting = 0;
   private earliest = { among: NONE, dueMs: NEVER_MS };
@@ -74,11 +75,11 @@ export class RecurringSchedules {
     this.options = options;
     this.checks = checks;
     this.append = append;
-    const corrector = new IntervalCorrector(options, (schedule, nextMs) => this.move(schedule, nextMs));
+    this.corrector = new ScheduleCorrector(options, (schedule, nextMs) => this.move(schedule, nextMs));
     this.timer = new DueTimer(options, {
       nextDueMs: () => this.nextDueMs(),
       release: (reachedMs) => this.changes.run(() => this.runDue(reachedMs)),
-      onPlanned: () => void corrector.check(this.all),
+      onPlanned: () => void this.corrector.check(this.all),
     });
   }
 
@@ -120,7 +121,7 @@ export class RecurringSchedules {
     const now = group.role === 'leader' ? group.time.now() : undefined;
     if (now === undefined) return undefined;
     if (schedule.nextMs < now.earliestMs - SCHEDULE_MARGIN_MS) return 'overdue';
-    return isAhead(schedule, now.latestMs) ? 'ahead' : undefined;
+    return this.corrector.isAhead(schedule) ? 'ahead' : undefined;
   }
 
   async set(
