@@ -52,6 +52,7 @@ const GROUP: proto.Group = {
   throttled: 0,
   postponed: 0,
   heldKeys: 0,
+  blockedReason: '',
   missed: 0,
   missedGlobs: [],
 };
