@@ -70,7 +70,7 @@ test('if every file has changed, CI keeps its budget and reports the longest one
   assert.ok(Math.max(...each(without(selected, fixed))) <= Math.min(...each(omitted)));
 });
 
-test('edits since the last release count as changes, but moves, imports and further commits do not', async (context) => {
+test('edits since the last release count as changes, but moves, imports and commits do not', async (context) => {
   const cwd = await scratchDirectory(context);
   const config = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false'].flatMap((each) => [
     '-c',

@@ -23,7 +23,7 @@ interface ExpectedVersion7 {
 
 const CURSORS = [1, 2, 2, 3];
 
-/** Checks all but {@link assertQuotaUsed}. It runs the consumer groups and the import, so it can be called only once. */
+/** Checks all but {@link assertQuotaUsed}. It runs the consumer groups and the import, so call it only once. */
 export async function assertVersion7(client: FlotillaClient, expected: ExpectedVersion7): Promise<void> {
   const { jobs, quota, interrupted, attempts: _, ...others } = expected;
   assertNoOtherKeys(others);
