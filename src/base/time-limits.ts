@@ -89,6 +89,8 @@ export const TIME_LIMITS = {
   leaderHintDistrustMs: 800,
   /** The connect timeout for relaying a read, a producer or a consumer. */
   relayConnectMs: 1000,
+  /** How long the result of a relayed write waits for a local replica that has nearly caught up. */
+  relayedWriteMs: 250,
   /** How long a request for a stream's details waits for the leader to report replica lag. */
   replicaLagMs: 300,
   /** How often a node searches for the addresses of unreachable members. */

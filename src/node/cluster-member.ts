@@ -249,7 +249,7 @@ export class ClusterMember {
     this.requireUsableReplica(name);
     // The default stream is available even before the catalogue lists it.
     const isDefault = name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP);
-    if (isDefault && !this.stream.group.members.isCatchingUp) return this.stream;
+    if (isDefault && !this.isBehind(this.stream)) return this.stream;
     const { replication, options } = this;
     const stream = isDefault ? this.stream : replication.streamNamed(name);
     const entry = replication.cluster.streamNamed(name);
@@ -261,8 +261,15 @@ export class ClusterMember {
       );
     if (entry === undefined) return stream;
     if (this.quarantined.has(entry.group)) this.quarantined.requireOtherCopy(entry);
-    else if (isServedBy(stream, entry, options.self.actor)) return stream;
+    else if (!this.isBehind(stream) && isServedBy(stream, entry, options.self.actor)) return stream;
     throw this.noLocalReplicaError(entry);
+  }
+
+  /** A node that reaches no peer serves the events that it has, even if it has relayed the receipts of later ones. */
+  private isBehind(replica: Stream | undefined): boolean {
+    if (replica === undefined) return false;
+    const { isCatchingUp, lacksRelayedWrite } = replica.group.members;
+    return isCatchingUp || (lacksRelayedWrite && [...this.links.states().values()].includes('open'));
   }
 
   /** Whether the disk hangs, and the other members run the cluster without this node. */
@@ -292,6 +299,7 @@ export class ClusterMember {
     return new NoLocalReplicaError(
       entry,
       others.sort((a, b) => isAway(a) - isAway(b)),
+      () => this.replication.streams.get(entry.group),
     );
   }
 
@@ -478,7 +486,6 @@ function createReplication(
  * serves for as long as its Raft group needs it.
  */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
-  if (replica?.group.members.isCatchingUp === true) return false;
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
   const { votes, isReplaying, isParticipating: isReplicaInUse } = replica.group.members;
   return replica.group.role === 'leader' || (votes && !isReplaying && (isReplicaInUse || isHeldBy(entry, self)));

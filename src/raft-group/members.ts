@@ -2,6 +2,7 @@ import {
   type ActorId,
   assert,
   FlotillaError,
+  ignoreFailure,
   LIMITS,
   type LogIndex,
   logIndex,
@@ -36,6 +37,10 @@ export class Members {
   private backlogIndex: LogIndex | undefined;
   /** The index that a replica which started far behind must apply before it serves requests. */
   private catchUpIndex = 0;
+  /** The last write whose result this node has relayed instead of using this replica. */
+  private relayedIndex = 0;
+  /** The commit index when such a result last waited in vain. No other one waits until it advances. */
+  private stalledIndex: LogIndex | undefined;
 
   constructor(parts: Members['parts']) {
     this.parts = parts;
@@ -136,6 +141,31 @@ export class Members {
   get isCatchingUp(): boolean {
     const { core, state } = this.parts;
     return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && (!this.votes || this.isParticipating);
+  }
+
+  /** @internal Whether a local read could miss a write that this node has acknowledged. */
+  get lacksRelayedWrite(): boolean {
+    const { core } = this.parts;
+    return core.commitIndex < this.relayedIndex && core.role !== 'leader';
+  }
+
+  /**
+   * @internal Call this before relaying the result of a write at `index`. A replica that has nearly caught up gets time
+   * to commit it, because it would otherwise stay one write behind a steady caller and never serve.
+   */
+  async observeRelayedWrite(index: LogIndex): Promise<void> {
+    const { core, clock, committed } = this.parts;
+    const missing = index - core.commitIndex;
+    if (missing > 0 && missing <= LIMITS.spreadLagRecords && core.commitIndex !== this.stalledIndex) {
+      const over = new AbortController();
+      const timer = clock.after(LIMITS.relayedWriteMs, () => {
+        this.stalledIndex = core.commitIndex;
+        over.abort();
+      });
+      await committed.reached(index, over.signal).catch(ignoreFailure);
+      timer.cancel();
+    }
+    this.relayedIndex = Math.max(this.relayedIndex, index);
   }
 
   /** Records the commit index of an append from the leader. */

@@ -27,7 +27,14 @@ import {
 } from '../produce/append-admission.js';
 import { type Dispatcher, remoteLeader } from '../routing/dispatcher.js';
 import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
-import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../streams/streams.js';
+import {
+  findStream,
+  type NoLocalReplicaError,
+  requireIncarnation,
+  type Streams,
+  withLeader,
+  withLeaderHint,
+} from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
 import { isVisible, requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
@@ -88,6 +95,8 @@ export class MemberSession {
   private readonly over = new Promise<never>((_, reject) => {
     this.endWith = reject;
   });
+  /** Set if the consumer joined while this node did not serve the stream. */
+  private missingReplica: NoLocalReplicaError | undefined;
 
   constructor(options: MemberSessionOptions) {
     this.options = options;
@@ -179,7 +188,10 @@ export class MemberSession {
       });
     };
     // Join outside `run`, which would mistake this node's own rejection for the leader's and retry.
-    const leader = await dispatcher.locator.run(caller, here, async (to) => to);
+    const leader = await dispatcher.locator.run(caller, here, async (to, missing) => {
+      this.missingReplica = missing;
+      return to;
+    });
     if (leader !== undefined)
       await withLeaderHint(streams, { group: { leader } }, async () => this.joinRemote(leader, request));
   }
@@ -346,6 +358,7 @@ export class MemberSession {
       return this.send({ ...settled, outcome: outcome && errorFromRecord(outcome) });
     void this.settled(answer, async () => {
       await stream?.group.observeCommit({ index: logIndex(outcome.logIndex), term: term(outcome.term) });
+      await this.missingReplica?.observeWrite(outcome.logIndex);
       return outcome;
     });
     return undefined;

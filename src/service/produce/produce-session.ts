@@ -163,6 +163,7 @@ export class ProduceSession {
         this.refusal ??= behind(answer.failure);
         this.endsWithRelay = true;
       }
+      if (answer.kind === 'receipt') await stream.observeWrite(answer.receipt.logIndex);
       await this.send(answer);
       if (answer.kind !== 'leader') this.hasSettled(0);
     };

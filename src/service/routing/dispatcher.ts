@@ -5,7 +5,13 @@ import type { Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import { pulled, type Sink } from '../read/read-request.js';
-import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
+import {
+  findStream,
+  type LeaderScope,
+  type NoLocalReplicaError,
+  type Streams,
+  withLeaderHint,
+} from '../streams/streams.js';
 import { LeaderLocator } from './leader-locator.js';
 import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
 
@@ -120,7 +126,11 @@ export class Dispatcher {
       const context = this.authorize(operation, caller, request, signal);
       if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
       const here = async (): Promise<unknown> => await run(context, request);
-      const remote = (to: ActorId): Promise<unknown> => this.forward(to, operation, context, request);
+      const remote = async (to: ActorId, missing?: NoLocalReplicaError): Promise<unknown> => {
+        const done = await this.forward(to, operation, context, request);
+        if (isRouted && operation.effect !== 'read') await missing?.observeWrite((done as Done).appliedIndex);
+        return done;
+      };
       const response = await (needsReplica ? this.locator.run(caller, here, remote) : here());
       return isRouted ? (response as Done).answer : response;
     };

@@ -29,7 +29,7 @@ export class LeaderLocator {
   async run<Result>(
     caller: Caller,
     here: () => Promise<Result>,
-    remote: (to: ActorId) => Promise<Result>,
+    remote: (to: ActorId, missing?: NoLocalReplicaError) => Promise<Result>,
   ): Promise<Result> {
     try {
       return await here();
@@ -37,7 +37,7 @@ export class LeaderLocator {
       if (caller.via !== undefined) throw error;
       if (error instanceof IndexNotReady && error.forwardTo !== undefined) return await remote(error.forwardTo);
       if (!(error instanceof NoLocalReplicaError)) throw error;
-      return await this.atLeader(caller, error, remote);
+      return await this.atLeader(caller, error, (to) => remote(to, error));
     }
   }
 

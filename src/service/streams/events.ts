@@ -40,7 +40,15 @@ import type {
   StreamingContext,
 } from '../routing/dispatcher.js';
 import { relayedProducer } from '../routing/relayed-sessions.js';
-import { findStream, knownStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from './streams.js';
+import {
+  findStream,
+  knownStream,
+  type NoLocalReplicaError,
+  requireIncarnation,
+  type Streams,
+  withLeader,
+  withLeaderHint,
+} from './streams.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;
@@ -132,11 +140,12 @@ export class EventUseCases {
     const { relayed, locator } = this.options.dispatcher;
     return await counting(metrics, async () => {
       admission.requireOpen();
-      const remote = async (to: ActorId): Promise<Receipt> =>
-        (await relayed.call(to, caller, {
-          name: OPERATIONS.append.relayName,
-          request: admission.toRelayed(batch),
-        })) as Receipt;
+      const remote = async (to: ActorId, missing?: NoLocalReplicaError): Promise<Receipt> => {
+        const call = { name: OPERATIONS.append.relayName, request: admission.toRelayed(batch) };
+        const receipt = (await relayed.call(to, caller, call)) as Receipt;
+        await missing?.observeWrite(receipt.logIndex);
+        return receipt;
+      };
       return await admission.track(locator.run(caller, () => this.submit(caller, batch), remote));
     });
   }

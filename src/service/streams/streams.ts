@@ -4,6 +4,7 @@ import {
   errorToRecord,
   FlotillaError,
   type GroupId,
+  logIndex,
   type Member,
 } from '../../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
@@ -31,9 +32,11 @@ export class NoLocalReplicaError extends FlotillaError {
   readonly holders: readonly ActorId[];
   /** The remaining members, which may still have the stream during a move. */
   readonly others: readonly ActorId[];
+  /** A function, because the replica may be created while a relayed call is open. */
+  private readonly findReplica: (() => Stream | undefined) | undefined;
 
   /** `members` lists all other members, reachable ones first. */
-  constructor(entry: CatalogueEntry, members: readonly Member[]) {
+  constructor(entry: CatalogueEntry, members: readonly Member[], findReplica?: () => Stream | undefined) {
     const holders = members.filter(({ actor }) => isHeldBy(entry, actor));
     const named = holders.length > 0 ? holders : members;
     const where = named.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
@@ -44,6 +47,14 @@ export class NoLocalReplicaError extends FlotillaError {
     this.group = entry.group;
     this.holders = holders.map(({ actor }) => actor);
     this.others = members.map(({ actor }) => actor).filter((actor) => !this.holders.includes(actor));
+    this.findReplica = findReplica;
+  }
+
+  /** @internal Await this before relaying a write's result, so that the caller's later reads on this node include it. */
+  observeWrite(index: number): Promise<void> | undefined {
+    const group = this.findReplica?.()?.group;
+    group?.expectCommits();
+    return group?.members.observeRelayedWrite(logIndex(index));
   }
 }
 

@@ -93,3 +93,22 @@ test(
     assert.ok(length > 0 && length < REPLICATED_RECORDS, `${length} events`);
   }),
 );
+
+test(
+  'a replica does not serve local reads while it lacks an event whose receipt its node has relayed',
+  withCluster({ isEmbedded: true }, async (cluster, context) => {
+    await cluster.start();
+    const returning = cluster.node(3);
+    await returning.kill('SIGTERM');
+    await fill(cluster.client());
+    holdReplication(context, returning);
+    await cluster.start();
+    const client = clientOf(cluster, returning);
+    await toArray(client.read({ consistency: 'confirmed' }));
+    const { id } = await client.produce({ namespace: '/own' });
+    // The replica reaches the end of the backlog with which it started, or loses its leader.
+    context.mock.getter(Members.prototype, 'isCatchingUp', () => false);
+    const [event] = await toArray(client.read({ glob: '/own', consistency: 'local' }));
+    assert.equal(event?.id, id);
+  }),
+);
