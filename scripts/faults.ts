@@ -6,6 +6,9 @@
  *            hangs, or gets an error that no outage explains. Options: [--duration 2m]
  *            [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS [--written-by CHECKOUT]]
  *            With --aged, the stream `default` starts as the benchmarks' aged store, whose events must not change.
+ * progress   Run three nodes and their clients in memory, on virtual time, under hanging, slow and full disks, silent
+ *            links, wrong clocks, stalled clients, kills and wipes. Every kind of load must continue while the fault
+ *            lasts. Options: [--seed N] [--count 50] [--faults KIND...]
  * kill       Send SIGKILL to a node at a random time under load, then run `flotilla verify` on its data. Repeats ROUNDS
  *            times (default 200).
  * disk       Fill a small tmpfs under load and free it, ROUNDS times (default 10). Rounds alternate between no restart
@@ -34,10 +37,11 @@
  * events. Prints one JSON object per round.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { RecordedProducers } from '../test/support/clients/recorded-producers.js';
 import { Cluster } from '../test/support/processes/cluster.js';
 import type { ClusterNode } from '../test/support/processes/cluster-node.js';
@@ -74,6 +78,11 @@ if (kind === 'mixed') {
   await mixedRun(process.argv.slice(3), print);
   process.exit(0);
 }
+if (kind === 'progress') {
+  const main = fileURLToPath(new URL('faults/progress/main.ts', import.meta.url));
+  const args = [...process.execArgv, main, ...process.argv.slice(3)];
+  process.exit(spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1);
+}
 const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promise<void>>> = {
   kill,
   disk,
@@ -103,7 +112,8 @@ const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
   process.stderr.write(
-    '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS]\n',
+    '       npm run faults -- progress [--seed N] [--count 50] [--faults KIND...]\n' +
+      '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS]\n',
   );
   process.exit(2);
 }

@@ -4,13 +4,14 @@ import { cpSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Command, InvalidArgumentError, Option } from 'commander';
+import { Command, Option } from 'commander';
 import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
 import { Cluster } from '../../../test/support/processes/cluster.js';
 import { startOnAgedStore } from './aged-history.js';
 import { type FaultContext, pick } from './fault-context.js';
 import { FAULTS, OPEN_FILES } from './faults.js';
 import { NetworkProcess } from './network-process.js';
+import { atLeast, invalid } from './option-values.js';
 import { BUSY_STREAMS, Workload } from './workload.js';
 
 interface MixedOptions {
@@ -99,11 +100,6 @@ async function injectFaults(
 }
 
 function optionsOf(args: readonly string[]): MixedOptions {
-  const invalid = (expected: string): never => {
-    throw new InvalidArgumentError(`Expected ${expected}.`);
-  };
-  const atLeast = (min: number) => (text: string) =>
-    /^\d{1,10}$/.test(text) && Number(text) >= min ? Number(text) : invalid(`a whole number of at least ${min}`);
   const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
   const kinds = Object.keys(FAULTS);
   return new Command('npm run faults -- mixed')

@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { type AppendOptions, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import {
+  type AppendOptions,
+  type Event,
+  type EventInput,
+  type FlotillaClient,
+  FlotillaError,
+  type ReadOptions,
+} from '../../../src/client/index.js';
 import { Ledger } from '../../../test/support/clients/ledger.js';
 import { settled } from './settled.js';
 
@@ -17,7 +24,7 @@ export interface Position {
   readonly counter: number;
 }
 
-/** The ledger of one stream of the mixed workload, named after the stream. */
+/** The ledger of one stream of a workload, named after the stream. */
 export class StreamLedger extends Ledger {
   /** The last event from before the run. */
   readonly start: Position;
@@ -28,35 +35,46 @@ export class StreamLedger extends Ledger {
     this.start = start;
   }
 
-  /** Appends an event with unique data. Throws if the call hangs, or fails with an error that no outage explains. */
+  /**
+   * Appends an event with unique data, and returns its id if it was acknowledged. Throws if the call hangs, or fails
+   * with an error that no outage explains.
+   */
   async append(
     client: FlotillaClient,
-    event: { namespace: string; parentId?: string | undefined; tags?: string[] },
+    event: Omit<EventInput, 'data'>,
     options: AppendOptions = {},
-  ): Promise<void> {
+  ): Promise<string | undefined> {
     const data = createHash('shake256', { outputLength: 150 })
       .update(`${this.name} ${this.next++}`)
       .digest('base64');
     try {
       const { id } = await settled(`an append to ${this.name}`, client.append([{ ...event, data }], options));
       this.acknowledged.set(data, id);
+      return id;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       this.recordFailure(data, error);
       const expected =
         event.namespace === '/forbidden' ? 'PERMISSION_DENIED' : options.expectLast && 'CONDITION_FAILED';
       if (error.code !== expected && !error.retryable && !error.uncertain) throw error;
+      return undefined;
     }
   }
 
-  /** Checks the outcomes, and that no condition, permission or consumer group guarantee was violated. */
+  /** Checks a stream that has no other events than this ledger's and their results. */
   verify(events: readonly StoredEvent[]): void {
+    this.verifyEffects(events);
+    for (const [at, { id, counter }] of events.entries())
+      assert.equal(counter, this.start.counter + at + 1, `${this.name}: there is a gap before ${id}`);
+  }
+
+  /** Checks the outcomes, and that no condition, permission or consumer group guarantee was violated. */
+  verifyEffects(events: readonly StoredEvent[]): void {
     this.verifyOutcomes(events.filter(({ namespace }) => namespace !== '/results'));
     const stream = this.name;
     const unanswered = new Set<string>();
     let chain: string | undefined;
-    for (const [at, { id, counter, namespace, parentId }] of events.entries()) {
-      assert.equal(counter, this.start.counter + at + 1, `${stream}: there is a gap before ${id}`);
+    for (const { id, namespace, parentId } of events) {
       assert.notEqual(namespace, '/forbidden', `${stream}: ${id} was stored without permission`);
       if (namespace === '/results') {
         assert.ok(unanswered.delete(parentId ?? ''), `${stream}: ${id} is a second result for ${parentId}`);
@@ -69,4 +87,17 @@ export class StreamLedger extends Ledger {
     }
     assert.equal(unanswered.size, 0, `${stream}: the group skipped ${[...unanswered].slice(0, 10)}`);
   }
+}
+
+export function eventsOf(client: FlotillaClient, options: ReadOptions = {}): Promise<StoredEvent[]> {
+  return settled('a read', collect(client.read(options)));
+}
+
+async function collect(read: AsyncIterable<Event>): Promise<StoredEvent[]> {
+  const events: StoredEvent[] = [];
+  for await (const event of read) {
+    const { id, counter, namespace, parentId } = event;
+    events.push({ id, counter, namespace, parentId: parentId || undefined, data: event.text() });
+  }
+  return events;
 }

@@ -1,17 +1,11 @@
 import assert from 'node:assert/strict';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  type ClientOptions,
-  type Event,
-  FlotillaClient,
-  FlotillaError,
-  type ReadOptions,
-} from '../../../src/client/index.js';
+import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
 import { SETTLE_MS, settled } from './settled.js';
-import { type Position, type StoredEvent, StreamLedger } from './stream-ledger.js';
+import { eventsOf, type Position, StreamLedger } from './stream-ledger.js';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
@@ -192,7 +186,7 @@ export class Workload {
     });
   }
 
-  private write(pauseMs: number, step: (turn: number) => Promise<void>): void {
+  private write(pauseMs: number, step: (turn: number) => Promise<unknown>): void {
     this.writers.push(this.repeat(this.writing.signal, pauseMs, step));
   }
 
@@ -205,7 +199,7 @@ export class Workload {
   }
 
   /** Repeats a step until aborted. */
-  private async repeat(signal: AbortSignal, pauseMs: number, step: (turn: number) => Promise<void>): Promise<void> {
+  private async repeat(signal: AbortSignal, pauseMs: number, step: (turn: number) => Promise<unknown>): Promise<void> {
     for (let turn = 0; !signal.aborted && this.failure === undefined; turn++) {
       await step(turn).catch((error: unknown) => this.check(error, signal));
       await sleep(pauseMs);
@@ -228,17 +222,4 @@ export class Workload {
 function falseIfRetryable(error: unknown): false {
   if (error instanceof FlotillaError && error.retryable) return false;
   throw error;
-}
-
-function eventsOf(client: FlotillaClient, options: ReadOptions = {}): Promise<StoredEvent[]> {
-  return settled('a read', collect(client.read(options)));
-}
-
-async function collect(read: AsyncIterable<Event>): Promise<StoredEvent[]> {
-  const events: StoredEvent[] = [];
-  for await (const event of read) {
-    const { id, counter, namespace, parentId } = event;
-    events.push({ id, counter, namespace, parentId: parentId || undefined, data: event.text() });
-  }
-  return events;
 }

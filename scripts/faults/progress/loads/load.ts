@@ -1,0 +1,20 @@
+import type { FlotillaClient } from '../../../../src/client/index.js';
+import type { StoredEvent, StreamLedger } from '../../mixed/stream-ledger.js';
+import type { Cluster } from '../cluster.js';
+import type { Progress } from '../progress.js';
+
+export interface LoadContext {
+  readonly cluster: Cluster;
+  /** Two instances of an application, which first contact different nodes. */
+  readonly clients: readonly [FlotillaClient, FlotillaClient];
+  readonly ledger: StreamLedger;
+  readonly progress: Progress;
+}
+
+/** Checks a load's rules against the events that the stream has at the end. */
+export type Verify = (events: readonly StoredEvent[]) => void | Promise<void>;
+
+/** One of a few entities, so that work on them collides. */
+export function anyKey(): number {
+  return Math.floor(Math.random() * 4);
+}
