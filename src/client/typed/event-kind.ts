@@ -362,7 +362,19 @@ export class EventKind {
     if (type === undefined || type !== this.type || metadata instanceof Map) return undefined;
     const draft = DRAFTS.of(data);
     if (draft?.template === this.template.text) return draft.version;
-    return VERSION_KEY in metadata ? versionOf(mapOf(metadata)) : undefined;
+    if (VERSION_KEY in metadata) return versionOf(mapOf(metadata));
+    // A spread or a clone drops FIRST_VERSION_JSON, and leaves only the default type.
+    if (this.versions.current > 1) this.warnOfMissingVersion();
+    return undefined;
+  }
+
+  private warnOfMissingVersion(): void {
+    const { text } = this.template;
+    warnOnce(
+      'FLOTILLA_COPIED_VERSION',
+      `a ${text} event looks like a draft without a version, and is stored as version ${this.versions.current}; ` +
+        `add { template: "${text}", dataVersion: 1 } to a draft of version 1, and create new events with event()`,
+    );
   }
 
   /** Encodes the data of another version unchanged, after checking that this definition can read it. */

@@ -1,9 +1,11 @@
 /** Tests that the typed client stores what a caller passed, also if it resembles the copy of another event. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventInput } from '../../../src/client/index.js';
 import { createTestCluster } from '../../../src/testing/index.js';
+import { captureCodedWarnings } from '../../support/warnings.js';
 
 const json = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
 const transfer = z.object({ from: z.string() });
@@ -52,7 +54,7 @@ for (const version of [1, 2]) {
     assert.deepEqual(codes, []);
     assert.deepEqual(tagsOf({ ...literal, data: ann(), tags: [BOB] }), [ANN, BOB]);
     assert.deepEqual(tagsOf({ ...draft(ann()), tags: other.tags }), [ANN, BOB]);
-    assert.deepEqual(codes, ['FLOTILLA_COPIED_TAGS']);
+    assert.deepEqual(codes, [...(version > 1 ? ['FLOTILLA_COPIED_VERSION'] : []), 'FLOTILLA_COPIED_TAGS']);
   });
 
   test(`a changed copy of version ${version} loses only the tags of its earlier data`, async (context) => {
@@ -147,6 +149,34 @@ test("a literal is not upcast because it has another event's metadata", async (c
   assert.deepEqual(codes, []);
   assert.equal(await read(5), 5);
   assert.deepEqual(codes, ['FLOTILLA_COPIED_VERSION']);
+});
+
+test('warns once of an object that may be a draft of version 1, and names the explicit form', async (context) => {
+  await using nodes = await createTestCluster();
+  const warnings = captureCodedWarnings(context);
+  const data = z.object({ amount: z.number() });
+  const toCents = (old: { amount: number }) => ({ amount: old.amount * 100 });
+  const first = defineEvents({ '/paid/{id}': { data } });
+  const second = defineEvents({ '/paid/{id}': { data, version: 2, upcast: [toCents] } });
+  const store = nodes.client.typed(second);
+  const read = async (input: object) => (await store.get((await store.produce(input as never)).id)).data.amount;
+  const draft = first.event('/paid/{id}', { id: 1 }, { amount: 5 });
+  const row = json({ ...draft, metadata: { user: 'u7' } });
+  assert.deepEqual(Object.keys(row).sort(), ['data', 'metadata', 'namespace', 'type']);
+
+  await nodes.client.typed(first).produce(row);
+  assert.equal(await read(json(draft)), 500);
+  assert.equal(await read({ ...row, template: '/paid/{id}', dataVersion: 1 }), 500);
+  assert.equal(await read({ ...row, template: '/paid/{id}', dataVersion: 2 }), 5);
+  assert.equal(await read(json({ ...second.event('/paid/{id}', { id: 1 }, { amount: 5 }), metadata: {} })), 5);
+  assert.equal(await read({ namespace: '/paid/1', data: { amount: 5 } }), 5);
+  assert.deepEqual(warnings, []);
+
+  for (const copy of [row, row, structuredClone(draft)]) {
+    assert.equal(await read(copy), 5);
+    assert.equal(warnings.length, 1);
+  }
+  assert.match(String(warnings), /^FLOTILLA_COPIED_VERSION: .*template: "\/paid\/\{id\}", dataVersion: 1/);
 });
 
 test('warns if a parameter that the scope does not name narrows a rule', async (context) => {

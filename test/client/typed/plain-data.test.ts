@@ -178,8 +178,10 @@ test('a newer client keeps the version of any stored draft, and warns if it cann
     }
     const released = { namespace, data: { price: 5 }, type: 'items.priced' };
     assert.deepEqual(v1.event(PRICED, { id: 1 }, { price: 5 }), released);
-    assert.equal(await priceOf(released), 5);
     assert.equal(warnings.length, 0);
+    assert.equal(await priceOf(released), 5);
+    assert.equal(warnings.length, 1);
+    assert.match(warnings.join(), /looks like a draft without a version/);
     await priceOf(v1.event(PRICED, { id: 1 }, { price: 5 }));
     assert.match(warnings.join(), /may be a draft of version 1/);
   })());
