@@ -14,7 +14,11 @@ const payments: Payments = {
   refund: async (charge) => console.log(`refunded ${charge}`),
 };
 
-const store = await open({ dataDir: DATA_DIR, httpPort: Number(CONSOLE_PORT) });
+const store = await open({
+  dataDir: DATA_DIR,
+  httpPort: Number(CONSOLE_PORT),
+  flags: { 'empty-selections': 'refuse' },
+});
 const shop = await startShop(store.connect({ aggregateCacheBytes: 16 * 1024 * 1024 }), new Database(), payments);
 const server = serverFor(shop).listen(Number(PORT), '127.0.0.1');
 await once(server, 'listening');

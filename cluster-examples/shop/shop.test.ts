@@ -10,7 +10,7 @@ import { startShop } from './shop.js';
 
 /** Opens a shop that has the customers ann and ben, and 3 teapots of which each may buy 2. */
 async function setUp(context: TestContext, status: 'paid' | 'pending' | 'declined' = 'paid') {
-  const cluster = await createTestCluster();
+  const cluster = await createTestCluster({ flags: { 'empty-selections': 'refuse' } });
   const refunds: string[] = [];
   const payments: Payments = {
     charge: async (order) => ({ status, charge: order }),
@@ -23,7 +23,7 @@ async function setUp(context: TestContext, status: 'paid' | 'pending' | 'decline
   for (const name of ['ann', 'ben']) await shop.register(name, name, `${name}@example.org`);
 
   const reached = (id: string, ...steps: ('reserved' | 'paid' | 'cancelled' | 'refunded')[]) =>
-    store.tail({ glob: steps.map((step) => events.glob(`/orders/{id}/${step}`, { id })), limit: 1 }).next();
+    store.tail({ subtree: steps.map((step) => `/orders/${id}/${step}`), limit: 1 }).next();
   async function order(customer: string, quantity: number) {
     await shop.addItem(customer, 'teapot', quantity);
     const id = (await shop.checkOut(customer))?.state.lastOrder ?? '';

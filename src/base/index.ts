@@ -33,6 +33,7 @@ export * from './recurring.js';
 export * from './released-wording.js';
 export * from './secret-file.js';
 export * from './secrets.js';
+export * from './variables.js';
 export * from './version-error.js';
 export type { WarningCode } from './warning-codes.js';
 export * from './words.js';

@@ -46,10 +46,11 @@ export const WARNINGS = {
   FLOTILLA_COPIED_VERSION: {
     cause:
       'An event was stored as the current version, but its metadata or data comes from another version, which would ' +
-      'be read differently.',
+      'be read differently. Or it has the default `type` and no version, like the spread of a draft of version 1.',
     remedy:
       'Create new events with `event()`. Append a stored draft as [its whole ' +
-      'JSON](../guides/typed-events.md#copy-events), or with the untyped client.',
+      'JSON](../guides/typed-events.md#copy-events), with its `template` and `dataVersion` added, or with the ' +
+      'untyped client.',
   },
   FLOTILLA_DECLINED_EVENTS: {
     cause:
@@ -64,7 +65,9 @@ export const WARNINGS = {
   },
   FLOTILLA_EMPTY_SELECTION: {
     cause: 'An option that limits a selection is an empty list, `undefined` or 0, and therefore limits nothing.',
-    remedy: 'If the value was computed, handle the empty case. To select everything, omit the key.',
+    remedy:
+      'Pass a computed list as `subtree` or `types`, which are refused if empty, or [refuse empty ' +
+      'selections](filters.md#empty-lists). To select everything, omit the key.',
   },
   FLOTILLA_EMPTY_TIMES: {
     cause: 'An imported row has a key for its time but no value, so it gets the time of the import.',

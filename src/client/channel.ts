@@ -47,7 +47,8 @@ export class Channel {
    */
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
-    const request = { ...this.named(), filter: storedFilterOf(this.form.plainTerms?.(filter) ?? filter) };
+    const terms = this.form.plainTerms?.(filter) ?? filter;
+    const request = { ...this.named(), filter: storedFilterOf(terms, this.context.emptySelections) };
     return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, { signal: signalOf(options) }));
   }
 

@@ -9,6 +9,7 @@ import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
+import { emptySelectionsOf } from './empty-selections.js';
 import { optionsCheck } from './option-check.js';
 import { warnOnce } from './warnings.js';
 
@@ -50,6 +51,12 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    * this size. Default: 0.
    */
   readonly aggregateCacheBytes?: number | undefined;
+  /**
+   * An empty `glob` or `type` list, and an undefined selection in `replayParked()` or `retryNow()`, select everything
+   * with a warning. With `refuse`, they fail with INVALID_ARGUMENT. Filters that the API returned stay valid. Default:
+   * the variable `FLOTILLA_EMPTY_SELECTIONS`, or else `warn`.
+   */
+  readonly emptySelections?: 'warn' | 'refuse' | undefined;
   /** How long a call may take, retries included. A read can wait longer for an index build. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
   /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
@@ -65,6 +72,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
     followLeader: 'boolean',
     compression: 'boolean',
     aggregateCacheBytes: 'number',
+    emptySelections: 'string',
     timeoutMs: 'any',
     connectTimeoutMs: 'any',
     ca: 'any',
@@ -104,6 +112,7 @@ export function contextOf(
     followLeader,
     compression: options.compression === true,
     aggregateCacheBytes,
+    emptySelections: emptySelectionsOf(options.emptySelections),
     deprecated: deprecatedOptionsOf(options),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),

@@ -41,7 +41,8 @@ export async function* scheduledEvents(
 ): AsyncGenerator<Event, void, undefined> {
   const callOptions = { signal: signalOf(options, checkScheduledOptions) };
   const { glob, type } = options;
-  const { globs, types, tags } = filterOf({ glob, type, types: options.types, tags: options.tags });
+  const terms = { glob, type, types: options.types, tags: options.tags };
+  const { globs, types, tags } = filterOf(terms, context.emptySelections);
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';
   do {

@@ -162,7 +162,7 @@ export class Webhook {
    */
   async create(options: WebhookOptions, call: CallOptions = {}): Promise<WebhookInfo & { readonly secret: string }> {
     checkNewWebhook(options, 'options', this.context.stream);
-    const settings = settingsOf(this.form.plainTerms?.(options) ?? options);
+    const settings = settingsOf(this.context, this.form.plainTerms?.(options) ?? options);
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
@@ -181,7 +181,7 @@ export class Webhook {
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
-    const request = { ...this.named(), settings: settingsOf(this.form.plainTerms?.(changes) ?? changes) };
+    const request = { ...this.named(), settings: settingsOf(this.context, this.form.plainTerms?.(changes) ?? changes) };
     const callOptions = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
     const response = await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions);
     warnOfUnusedKeys(response.webhook?.group, changes);
@@ -250,12 +250,12 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
   });
 }
 
-function settingsOf(options: WebhookChanges): proto.WebhookSettings {
+function settingsOf(context: ClientContext, options: WebhookChanges): proto.WebhookSettings {
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
   const { glob, type, types = type, subtree } = options;
   if (Array.isArray(glob) && !wasReturned(glob))
     checkWebhookGlobs({ ...options, globs: glob, types, subtrees: subtree }, 'glob');
-  const group = groupSettingsOf(options);
+  const group = groupSettingsOf(options, context.emptySelections);
   return {
     // The protocol uses 0 for an omitted setting, so an explicit 0 is sent as -1.
     maxRedirects: options.maxRedirects === 0 ? -1 : wholeNumberOf(maxRedirects, 'maxRedirects', -1),

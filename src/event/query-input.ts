@@ -42,32 +42,45 @@ export function queryItemFrom(value: unknown, field: string): QueryItem {
 /** Accepts a string or a list of at least one. */
 export function requiredTextsFrom(value: unknown, field: string): string[] {
   const texts = typeof value === 'string' ? [value] : textsFrom(value, field);
-  if (texts.length === 0) throw invalidArgument(`${field}: must not be empty, because it would match everything`);
+  if (texts.length === 0) refuseEmptyList(field);
   return texts;
 }
 
 /** Refuses an empty list of globs that would send every namespace to a receiver, which cannot be undone. */
-export function checkWebhookGlobs(terms: Parameters<typeof emptyTermWarning>[0], field: string): void {
-  if (terms.globs !== undefined && (terms.subtrees ?? terms.templates) === undefined && emptyTermWarning(terms))
+export function checkWebhookGlobs(terms: Parameters<typeof emptyTermOf>[0], field: string): void {
+  if (terms.globs !== undefined && (terms.subtrees ?? terms.templates) === undefined && emptyTermOf(terms))
     requiredTextsFrom(terms.globs, field);
 }
 
-/**
- * The warning about an empty list of globs or types in a filter or condition, which `fields` names. Such a list cannot
- * be refused, because programs of 0.3.0 use it for "all". A filter that has every key causes no warning, because the
- * API returns stored filters in that form.
- */
-export function emptyTermWarning(
+/** How to treat an {@link EmptyTerm}. Programs of 0.3.0 and 0.5.0 mean "all", and those of 0.4.0 expect an error. */
+export const EMPTY_SELECTIONS = ['warn', 'refuse'] as const;
+export type EmptySelections = (typeof EMPTY_SELECTIONS)[number];
+
+/** An empty list of globs or types that widens a filter or condition. */
+export interface EmptyTerm {
+  readonly key: string;
+  readonly warning: string;
+}
+
+/** `keys` are the caller's names. A filter with every key has no empty term, because the API returns that form. */
+export function emptyTermOf(
   terms: { readonly [Key in keyof QueryTerms | 'where']?: unknown },
-  fields: Readonly<Record<'globs' | 'types', string>> = { globs: 'globs', types: 'types' },
-): string | undefined {
+  keys = { globs: 'globs', types: 'types', subtrees: 'subtrees' },
+): EmptyTerm | undefined {
   const { globs, types, exclude, where, ignoreCase, subtrees, templates } = terms;
   if (globs && types && exclude && where && ignoreCase !== undefined) return undefined;
   const isEmpty = (list: unknown): boolean => Array.isArray(list) && list.length === 0;
   // Subtrees and templates are alternatives to globs, so they still restrict the namespaces.
-  if (isEmpty(globs) && (subtrees ?? templates) === undefined)
-    return `${fields.globs}: an empty list selects all namespaces; omit the key or use /**/* if you mean that`;
-  return isEmpty(types) ? `${fields.types}: an empty list selects all types; omit the key if you mean that` : undefined;
+  if (isEmpty(globs) && (subtrees ?? templates) === undefined) {
+    const advice = `pass a computed list as ${keys.subtrees}, which is refused if empty, or use /**/* to select all`;
+    return { key: keys.globs, warning: `${keys.globs}: an empty list selects all namespaces; ${advice}` };
+  }
+  if (!isEmpty(types)) return undefined;
+  return { key: keys.types, warning: `${keys.types}: an empty list selects all types; omit the key if you mean that` };
+}
+
+export function refuseEmptyList(field: string): never {
+  throw invalidArgument(`${field}: must not be empty, because it would match everything`);
 }
 
 /** Copies an array of strings, so that the caller cannot change it later. */

@@ -24,7 +24,7 @@ export class MemoryHost {
   readonly address: string;
   /** Undefined while the node is killed. */
   node: GuestNode | undefined;
-  private readonly config: ServerConfig;
+  readonly config: ServerConfig;
   private readonly disk = new SimulatedDisk(new EventQueue(), seededRandom(0));
   private diskOperations = 0;
 

@@ -24,6 +24,7 @@ describe('configuration: defaults', () => {
       console: true,
       measuredStreams: 100,
       corsOrigins: [],
+      emptySelections: 'warn',
       webhooks: true,
       webhookNetworks: [],
       peerAddresses: [],

@@ -46,7 +46,7 @@ export class HistoryReader<State> {
     this.context = context;
     this.fold = fold;
     this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, form.signature);
-    this.scope = new Scope(of, checkedFilter, isFromTemplate);
+    this.scope = new Scope(of, checkedFilter, isFromTemplate, context.emptySelections);
   }
 
   /** The selector for the next read. */

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
+import type { EmptySelections } from '../../event/index.js';
 import {
   type ConditionTerms,
   compileQuery,
@@ -84,12 +85,17 @@ export class Scope {
   private dottedLevels = 0;
 
   /** `checkedFilter` is the valid filter of a query scope, if the caller has it. */
-  constructor(of: AggregateScope, checkedFilter?: proto.Filter, isFromTemplate = false) {
+  constructor(
+    of: AggregateScope,
+    checkedFilter?: proto.Filter,
+    isFromTemplate = false,
+    emptySelections?: EmptySelections,
+  ) {
     this.of = of;
     if (typeof of !== 'string' || of === '/') {
       this.general = checkedFilter
         ? new Selector(checkedFilter, true)
-        : querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of);
+        : querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of, emptySelections);
       return;
     }
     if (!isFromTemplate && /\*|\/\{\w+\}(\/|$)/.test(of))
@@ -163,7 +169,7 @@ function dottedSelector(root: string, levels: number): Selector {
   return new Selector(filterToProto({ globs: glob }), false, { globs: glob.slice(0, -2) });
 }
 
-function querySelector(of: QueryScope): Selector {
+function querySelector(of: QueryScope, emptySelections?: EmptySelections): Selector {
   checkScope(of, 'of');
   const { glob, subtree, types, tags, anyOf } = of;
   if ([subtree, types, tags, anyOf].every((term) => term === undefined)) {
@@ -173,5 +179,5 @@ function querySelector(of: QueryScope): Selector {
     warnOfTemplate(globs, 'glob');
     return new Selector(filterToProto({ globs }), false);
   }
-  return new Selector(filterOf({ glob, subtree, types, tags, anyOf }), true);
+  return new Selector(filterOf({ glob, subtree, types, tags, anyOf }, emptySelections), true);
 }

@@ -1,4 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { EmptySelections } from '../../event/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { SharedAggregateState } from '../aggregates/shared-state.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
@@ -28,6 +29,8 @@ export interface ClientContext {
   readonly followLeader: boolean;
   readonly compression?: boolean;
   readonly aggregateCacheBytes?: number;
+  /** @internal */
+  readonly emptySelections?: EmptySelections;
   readonly deprecated?: DeprecatedClientOptions;
   /** A call fails after this long without progress. */
   readonly timeoutMs: number;

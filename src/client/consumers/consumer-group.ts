@@ -122,7 +122,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
-    const response = await this.store(settingsOf(this.plainTerms(changes), this.entityKeys), options);
+    const settings = settingsOf(this.plainTerms(changes), this.context.emptySelections, this.entityKeys);
+    const response = await this.store(settings, options);
     warnOfUnusedKeys(response.group, changes);
     return infoOf(response);
   }
@@ -132,7 +133,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * grown, once no instance needs the additional events.
    */
   async setFilter(options: CallOptions = {}): Promise<GroupInfo> {
-    const { filter } = settingsOf(this.options, this.entityKeys);
+    const { filter } = settingsOf(this.options, this.context.emptySelections, this.entityKeys);
     if (filter === undefined) throw invalidArgument('filter: pass one to client.group() first');
     return infoOf(await this.store({ ...settingsOf({}), filter }, options));
   }
@@ -301,7 +302,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
       options.stopTimeoutMs === undefined ? undefined : durationOf(options.stopTimeoutMs, 'stopTimeoutMs');
     try {
       await this.create({ signal: options.signal });
-      const { filter } = settingsOf(this.options, this.entityKeys);
+      const { filter } = settingsOf(this.options, this.context.emptySelections, this.entityKeys);
       const namespaces = this.options.growFilter && filter ? compileNamespaces(patternsOf(filter)) : undefined;
       await new Worker({ context, name, form, kinds, namespaces }, { ...options, stopTimeoutMs }).run();
       throw clientClosed();

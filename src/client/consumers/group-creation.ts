@@ -28,7 +28,7 @@ export async function createGroup(
   const { context, name, entityKeys, kinds } = target;
   const { growFilter = false, applySettings = false } = options;
   const named = { stream: context.stream, name };
-  const settings = settingsOf(options, entityKeys);
+  const settings = settingsOf(options, context.emptySelections, entityKeys);
   const start = startOf(options.start, context.incarnation.first);
   const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
   const request = { ...named, settings, start, growFilter, derivedOrderBy, definitions: undefined };

@@ -83,7 +83,8 @@ export async function changeJobs(
   const signal = signalOf(selection, checkSelection);
   const { ids = [] } = selection;
   if ('ids' in selection) {
-    if (selection.ids !== undefined || method === 'parkJobs') checkRestriction(selection.ids, 'ids');
+    if (selection.ids !== undefined || method === 'parkJobs' || context.emptySelections === 'refuse')
+      checkRestriction(selection.ids, 'ids');
     else
       warnOnce('FLOTILLA_EMPTY_SELECTION', 'ids: is undefined, so all jobs are retried; omit the key if you mean that');
   }

@@ -7,6 +7,7 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
+import type { EmptySelections } from '../../event/index.js';
 import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
 import { orderRulesToProto, proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
@@ -135,13 +136,17 @@ const FILTER = Object.keys(FILTER_KINDS) as (keyof FilterOptions)[];
  * Converts options to protocol settings. An omitted setting gets its default in a new consumer group, and is unchanged
  * in an existing one. The filter options together count as one setting. `entityKeys` are those of a typed client.
  */
-export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey[]): proto.GroupSettings {
+export function settingsOf(
+  options: GroupChanges,
+  emptySelections?: EmptySelections,
+  entityKeys?: readonly OrderKey[],
+): proto.GroupSettings {
   // The protocol reads 0 as an absent setting.
   for (const [name, value] of Object.entries(options))
     if (value === 0 && name in SETTINGS)
       warnOnce('FLOTILLA_IGNORED_OPTION', `${name}: 0 is ignored; the smallest value is 1`);
   return {
-    filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options) : undefined,
+    filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options, emptySelections) : undefined,
     ...orderOf(options, entityKeys),
     rateLimit: rateLimitOf(options),
     holdOnPark: proto.HoldOnPark[options.holdOnPark === undefined ? 'UNSPECIFIED' : options.holdOnPark ? 'ON' : 'OFF'],

@@ -60,7 +60,7 @@ export async function* parkedEvents(
   group: string,
   options: ParkedOptions,
 ): AsyncGenerator<ParkedEvent, void, undefined> {
-  for await (const events of resumableRead(context, () => new ParkedRead(context.stream, group, options)))
+  for await (const events of resumableRead(context, () => new ParkedRead(context, group, options)))
     for (const { event, attempts, reason, copyId, parkedMs } of events) {
       if (event === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
       const parkedAt = new Date(parkedMs);
@@ -78,7 +78,7 @@ export async function unpark(
   checkUnparkOptions(options, 'options', context.stream);
   for (const key of ['glob', ...Object.keys(options).filter((each) => UNSUPPORTED_TERM.test(each))]) {
     if (!(key in options) || Reflect.get(options, key) !== undefined) continue;
-    if (method === 'dropParked') requireValue(undefined, key);
+    if (method === 'dropParked' || context.emptySelections === 'refuse') requireValue(undefined, key);
     warnOnce(
       'FLOTILLA_EMPTY_SELECTION',
       `${key}: is undefined, so it does not limit the replay; omit the key if you mean that`,
@@ -92,7 +92,7 @@ export async function unpark(
       'limit: 0 selects all matching parked events; omit the limit if you mean that',
     );
   const { dryRun = false, signal } = options;
-  const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
+  const request = { stream: context.stream, group, ...selectionOf(context, options), dryRun };
   return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;
 }
 
@@ -102,10 +102,11 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
   complete = false;
   private rest: proto.ListParkedRequest;
 
-  constructor(stream: string, group: string, options: ParkedOptions) {
+  constructor(context: ClientContext, group: string, options: ParkedOptions) {
+    const { stream } = context;
     checkParkedOptions(options, 'options', stream);
     this.signal = options.signal;
-    this.rest = { stream, group, ...selectionOf(options), afterCopyId: '' };
+    this.rest = { stream, group, ...selectionOf(context, options), afterCopyId: '' };
   }
 
   open(attempt: ReadAttempt): Responses<proto.ListParkedResponse> {
@@ -132,6 +133,9 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
   }
 }
 
-function selectionOf({ glob, limit }: ParkedOptions): Pick<proto.ListParkedRequest, 'globs' | 'limit'> {
-  return { globs: filterOf({ glob }).globs, limit: countOf(limit, 'limit') };
+function selectionOf(
+  context: ClientContext,
+  { glob, limit }: ParkedOptions,
+): Pick<proto.ListParkedRequest, 'globs' | 'limit'> {
+  return { globs: filterOf({ glob }, context.emptySelections).globs, limit: countOf(limit, 'limit') };
 }

@@ -42,7 +42,7 @@ export class Projection<Out = Event> {
     checkProjectionOptions(options, 'options', context.stream);
     const hasFilter = Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
     this.name = name;
-    const filter = hasFilter ? filterOf(options) : undefined;
+    const filter = hasFilter ? filterOf(options, context.emptySelections) : undefined;
     this.definition = { context, name, form, kinds, filter, growFilter: hasFilter && options.growFilter === true };
   }
 

@@ -54,9 +54,14 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
   constructor(
-    { stream, incarnation, tagReads }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads'>,
+    {
+      stream,
+      incarnation,
+      tagReads,
+      emptySelections,
+    }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads' | 'emptySelections'>,
     options: ReadOptions,
-    request = requestOf(stream, options),
+    request = requestOf(stream, options, emptySelections),
   ) {
     this.options = options;
     this.onReconnect = options.onReconnect;

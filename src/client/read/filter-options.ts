@@ -1,7 +1,14 @@
 import { invalidArgument } from '../../base/index.js';
-import { emptyTermWarning, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
+import {
+  type EmptySelections,
+  emptyTermOf,
+  queryItemsFrom,
+  refuseEmptyList,
+  requiredTextsFrom,
+} from '../../event/index.js';
 import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
+import { emptySelectionsOf } from '../empty-selections.js';
 import type { KindsOf } from '../option-check.js';
 import { markReturned, wasReturned } from '../returned-lists.js';
 import { warnOfTemplate } from '../template-warning.js';
@@ -14,7 +21,7 @@ import { warnOnce } from '../warnings.js';
 export interface QueryItem {
   /** One or more namespace globs. Default: all namespaces except system namespaces. */
   readonly glob?: string | readonly string[] | undefined;
-  /** An alternative to `glob`: these namespaces and everything below them. */
+  /** An alternative to `glob`: these namespaces and everything below them. An empty list is always refused. */
   readonly subtree?: string | readonly string[] | undefined;
   /**
    * An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`.
@@ -97,9 +104,12 @@ function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryIt
   return withoutEmptyLists({ glob: globs, subtree: subtrees, templates, types, tags });
 }
 
-/** Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. */
-export function filterOf(options: FilterOptions): proto.Filter {
-  const filter = termsOf(options);
+/**
+ * Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. Pass the
+ * client's `emptySelections` if the options come from the application.
+ */
+export function filterOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
+  const filter = termsOf(options, emptySelections);
   compileFilter(filter);
   warnOfTemplates(filter);
   return filter;
@@ -109,8 +119,8 @@ export function filterOf(options: FilterOptions): proto.Filter {
  * Like {@link filterOf}, for a consumer group, channel or webhook. Some problems only emit a warning, because an
  * earlier release may have stored the same filter.
  */
-export function storedFilterOf(options: FilterOptions): proto.Filter {
-  const filter = termsOf(options);
+export function storedFilterOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
+  const filter = termsOf(options, emptySelections);
   for (const problem of checkFilterToStore(filter)) warnOnce('FLOTILLA_OUTDATED_FILTER', problem);
   warnOfTemplates(filter);
   return filter;
@@ -120,18 +130,21 @@ function warnOfTemplates({ globs: glob, subtrees: subtree, templates, exclude, a
   warnOfTemplate({ exclude, glob, subtree, templates, anyOf }, 'filter');
 }
 
-function termsOf(options: FilterOptions): proto.Filter {
+function termsOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
   const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
   const ofType = textsOf(type, 'type');
   if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
   const globs = textsOf(glob, 'glob');
   const isDoubtful = (list: unknown): boolean => Array.isArray(list) && list.length === 0 && !wasReturned(list);
   if (isDoubtful(glob) || isDoubtful(type)) {
-    const warning = emptyTermWarning(
+    const empty = emptyTermOf(
       { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
-      { globs: 'glob', types: 'type' },
+      { globs: 'glob', types: 'type', subtrees: 'subtree' },
     );
-    if (warning !== undefined) warnOnce('FLOTILLA_EMPTY_SELECTION', warning);
+    if (empty !== undefined) {
+      if (emptySelectionsOf(emptySelections) === 'refuse') refuseEmptyList(empty.key);
+      warnOnce('FLOTILLA_EMPTY_SELECTION', empty.warning);
+    }
   }
   return filterToProto({
     globs,

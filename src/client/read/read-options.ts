@@ -1,4 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
+import type { EmptySelections } from '../../event/index.js';
 import { checkChannelName } from '../../event/index.js';
 import { occurrenceRangeFrom, portableTerm, proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
@@ -117,11 +118,11 @@ const CONSISTENCIES = {
 } as const;
 
 /** Builds the read request. Throws INVALID_ARGUMENT naming the invalid option. The node validates combinations. */
-export function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
+export function requestOf(stream: string, options: ReadOptions, emptySelections?: EmptySelections): proto.ReadRequest {
   checkReadOptions(options, 'options', stream);
   const { channel } = options;
   const consistency = wordOf(options.consistency, ['confirmed', 'local'], 'consistency');
-  const filter = filterOf(options);
+  const filter = filterOf(options, emptySelections);
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol, 0 means no limit, so `until: 0` is sent as 1, which also matches nothing.
   const until = timeOf(options.until, 'until');

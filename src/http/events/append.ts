@@ -3,7 +3,7 @@ import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } fro
 import {
   type ConditionTerms,
   checkIdempotencyKey,
-  emptyTermWarning,
+  emptyTermOf,
   excerpt,
   formatEventId,
   type ProducerStamp,
@@ -48,7 +48,7 @@ export const CONDITION = {
     after: { type: 'string', description: 'check only events after this one' },
   },
   // Programs that mirror the gRPC message send both lists. A wider condition can only fail more often, and visibly.
-  warningOf: (terms) => ('globs' in terms && 'types' in terms ? undefined : emptyTermWarning(terms)),
+  emptyTermOf: (terms) => ('globs' in terms && 'types' in terms ? undefined : emptyTermOf(terms)),
 } as const satisfies Schema;
 
 export interface AppendQuery {

@@ -1,5 +1,5 @@
 import { findWord, invalidArgument, parseBoolean } from '../../base/index.js';
-import { excerpt, literalParameterOf } from '../../event/index.js';
+import { type EmptyTerm, excerpt, literalParameterOf } from '../../event/index.js';
 
 type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
 
@@ -25,10 +25,15 @@ export interface Schema {
   readonly checkTogether?: (value: Readonly<Record<string, unknown>>, field: string) => void;
   /** Describes a valid object that is probably a mistake. */
   readonly warningOf?: (value: Readonly<Record<string, unknown>>) => string | undefined;
+  /** Finds an empty list that widens a selection, which a node warns of or refuses. */
+  readonly emptyTermOf?: (value: Readonly<Record<string, unknown>>) => EmptyTerm | undefined;
 }
 
-/** Reports a warning, which must not quote the request, because each text is remembered. */
-export type Warn = (warning: string | undefined) => void;
+/**
+ * Reports a warning, which must not quote the request, because each text is remembered. If it is about the list in
+ * `emptyField`, a node that refuses empty selections throws INVALID_ARGUMENT instead.
+ */
+export type Warn = (warning: string | undefined, emptyField?: string) => void;
 
 interface TypeOf {
   readonly string: string;
@@ -104,6 +109,8 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
     value[key] = check(known, item, fieldPath(field, key), warn);
   }
   schema.checkTogether?.(value, field);
+  const empty = schema.emptyTermOf?.(value);
+  if (empty !== undefined) warn?.(empty.warning, fieldPath(field, empty.key));
   warn?.(schema.warningOf?.(value));
   if (properties !== undefined) warn?.(templateWarning(value));
 }

@@ -1,6 +1,6 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import type { ParkedEvent } from '../../event/index.js';
-import { emptyTermWarning, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
+import { emptyTermOf, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
 import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
@@ -34,7 +34,7 @@ export const FILTER = {
     where: TEXTS,
     ignoreCase: { type: 'boolean' },
   },
-  warningOf: emptyTermWarning,
+  emptyTermOf,
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {

@@ -10,6 +10,7 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
+import { type EmptySelections, refuseEmptyList } from '../../event/index.js';
 import type { Logger } from '../../raft-group/index.js';
 import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
@@ -29,6 +30,7 @@ import { decodeTarget, splitTarget } from './request-target.js';
 /** The service behind /v1, with its authentication and audit hooks. */
 export interface Api {
   readonly service: Service;
+  readonly emptySelections?: EmptySelections | undefined;
   /** Returns the caller for an `Authorization` header. Throws UNAUTHENTICATED if it is not valid. */
   readonly authenticate: (authorization: string | undefined) => Caller;
   /** Called with the outcome of each call, its gRPC method name and the resources that it names. */
@@ -154,7 +156,10 @@ export class RequestHandler {
       this.fail(error, reply, route.path);
       return;
     }
-    const warn: Request['warn'] = (warning) => this.warn(warning, response);
+    const warn: Request['warn'] = (warning, emptyField) => {
+      if (emptyField !== undefined && this.options.api?.emptySelections === 'refuse') refuseEmptyList(emptyField);
+      this.warn(warning, response);
+    };
     warn(cloudEventWarning(headers));
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices, warn });

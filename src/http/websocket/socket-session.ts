@@ -7,7 +7,7 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
-import { emptyTermWarning } from '../../event/index.js';
+import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
@@ -40,8 +40,11 @@ export const MESSAGES = {
       credit: COUNT,
     },
     required: ['id'],
-    warningOf: ({ glob, type, ...terms }) =>
-      emptyTermWarning({ globs: glob, types: type, ...terms }, { globs: 'glob', types: 'type' }),
+    emptyTermOf: ({ glob, type, ...terms }) =>
+      emptyTermOf(
+        { globs: glob, types: type, ...terms },
+        { globs: 'glob', types: 'type', subtrees: 'subtrees in anyOf' },
+      ),
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
   publish: {

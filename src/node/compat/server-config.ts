@@ -1,5 +1,5 @@
-import { assert } from '../../base/index.js';
-import { type ServerConfig as ResolvedServerConfig, resolveConfig } from '../config/index.js';
+import { invalidArgument } from '../../base/index.js';
+import { guestVariables, type ServerConfig as ResolvedServerConfig, resolveConfig } from '../config/index.js';
 
 /** The settings of the first release. Every later setting is optional. */
 type RequiredSetting =
@@ -31,7 +31,11 @@ export type ServerConfig = Pick<ResolvedServerConfig, RequiredSetting> &
 
 export async function withDefaults(config: ServerConfig): Promise<ResolvedServerConfig> {
   // The watchdog kills the whole process, so an embedding program must opt in.
-  const defaults = await resolveConfig({ flags: { 'watchdog-timeout': '0' }, env: {}, readFile: () => '' });
-  assert('config' in defaults, 'the default configuration is invalid');
+  const defaults = await resolveConfig({
+    flags: { 'watchdog-timeout': '0' },
+    env: guestVariables(),
+    readFile: () => '',
+  });
+  if (!('config' in defaults)) throw invalidArgument(defaults.problems.join('\n'));
   return { ...defaults.config, ...config };
 }

@@ -5,7 +5,14 @@ import type { ConfigInput, Resolution } from './server-config.js';
 export { VERSION } from '../version.js';
 export { type Address, formatAddress, parseAddress } from './addresses.js';
 export type { Context, ContextOption, Contexts } from './contexts.js';
-export { environmentName, OPTION_NAMES, type OptionName, optionOf, type ServerOption } from './options.js';
+export { guestVariables } from './guest-variables.js';
+export {
+  environmentName,
+  OPTION_NAMES,
+  type OptionName,
+  optionOf,
+  type ServerOption,
+} from './options.js';
 export type { BackupConfig, ConfigInput, Environment, Flags, Resolution, ServerConfig } from './server-config.js';
 
 /** Imports the context parser lazily, because it is slow to load and rarely needed. */

@@ -1,5 +1,13 @@
 import { resolve } from 'node:path';
-import { actorId, containsSecret, defaultSegmentBytes, LIMITS, maskSecrets, messageOf } from '../../base/index.js';
+import {
+  actorId,
+  containsSecret,
+  defaultSegmentBytes,
+  EMPTY_SELECTIONS_VARIABLE,
+  LIMITS,
+  maskSecrets,
+  messageOf,
+} from '../../base/index.js';
 import { plainSettings } from '../../machine/stream/index.js';
 import { isBackupKey, readBackupKey } from '../../objects/index.js';
 import { ClusterKey } from '../../security/index.js';
@@ -23,6 +31,7 @@ import {
   count,
   duration,
   durationOrZero,
+  emptySelections,
   flag,
   host,
   limit,
@@ -65,6 +74,7 @@ const READERS = {
   'metrics-streams': count(0, LIMITS.streams),
   insecure: optional(flag),
   'cors-origin': origins,
+  'empty-selections': emptySelections,
   'webhook-allow': networks,
   'no-webhooks': optional(flag),
   'actor-id': optional(actor),
@@ -233,7 +243,8 @@ function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInpu
 function explicitSettings({ flags, env }: ConfigInput): Settings {
   const settings = new Map<OptionName, RawSetting>();
   for (const name of OPTION_NAMES) {
-    const variable = environmentName(name);
+    const own = environmentName(name);
+    const variable = name === 'empty-selections' && !env[own] ? EMPTY_SELECTIONS_VARIABLE : own;
     const [value, words = ''] = [flags[name], env[variable]];
     if (value !== undefined) settings.set(name, { source: `--${name}`, value });
     else if (words !== '')
@@ -261,7 +272,8 @@ function strayVariables(environment: Environment): string[] {
  * FLOTILLA_PORT to one for a service named flotilla.
  */
 function unprefixedWarnings(environment: Environment): string[] {
-  return OPTION_NAMES.map(environmentName).flatMap((name) => {
+  const prefixedOnly = OPTION_NAMES.filter((name) => name !== 'empty-selections');
+  return prefixedOnly.map(environmentName).flatMap((name) => {
     const short = name.replace('_SERVER', '');
     const value = environment[short];
     return value && !value.startsWith('tcp://') && !environment[name] ? [`${short} has no effect; use ${name}`] : [];
@@ -412,6 +424,7 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
     console: values['no-console'] !== true,
     metricsPublic: values['metrics-public'] ?? false,
     measuredStreams: values['metrics-streams'],
+    emptySelections: values['empty-selections'],
     corsOrigins: values['cors-origin'],
     webhooks: values['no-webhooks'] !== true,
     webhookNetworks: values['webhook-allow'],

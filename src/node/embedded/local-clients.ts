@@ -11,10 +11,13 @@ export type ConnectOptions = Omit<ClientOptions, 'url' | (typeof NETWORK_OPTIONS
 /** The open clients of a store or test cluster. */
 export class LocalClients {
   private readonly channel: ChannelSecurity;
+  private readonly emptySelections: ClientOptions['emptySelections'];
   private readonly clients = new Set<FlotillaClient>();
   private isClosed = false;
 
-  constructor(channel: ChannelSecurity) {
+  /** `emptySelections` is the setting of the nodes, which their clients inherit. */
+  constructor(channel: ChannelSecurity, emptySelections: ClientOptions['emptySelections']) {
+    this.emptySelections = emptySelections;
     this.channel = channel;
   }
 
@@ -26,7 +29,8 @@ export class LocalClients {
       : NETWORK_OPTIONS.find((name) => Reflect.get(options, name) !== undefined);
     if (misplaced !== undefined)
       throw invalidArgument(`${misplaced}: an in-process client takes no address or credentials; remove this option`);
-    const routed = { ...options, hosts, [ROUTED_CHANNEL]: this.channel };
+    const { emptySelections = this.emptySelections } = options;
+    const routed = { ...options, emptySelections, hosts, [ROUTED_CHANNEL]: this.channel };
     return this.track(new FlotillaClient(routed));
   }
 

@@ -1,7 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { invalidArgument } from '../../base/index.js';
 import { permissionsOf } from '../../platform/index.js';
-import { type Flags, OPTION_NAMES, type OptionName, resolveConfig, type ServerConfig } from '../config/index.js';
+import {
+  type Flags,
+  guestVariables,
+  OPTION_NAMES,
+  type OptionName,
+  resolveConfig,
+  type ServerConfig,
+} from '../config/index.js';
 
 export interface OpenOptions {
   /** The directory for the data, as for `flotilla serve --data-dir`. It is created if it does not exist. */
@@ -70,7 +77,7 @@ export async function configOf(options: OpenOptions): Promise<ServerConfig> {
   return config;
 }
 
-/** Combines a user's flags with `fixed` ones, which the user cannot set. Environment variables have no effect. */
+/** Combines a user's flags with `fixed` ones, which the user cannot set. */
 export async function guestConfig(
   flags: Readonly<Record<string, unknown>> | undefined,
   fixed: Partial<Record<OptionName, unknown>>,
@@ -81,7 +88,7 @@ export async function guestConfig(
   const resolution = await resolveConfig({
     // The option parsers check the types, as they do for a configuration file.
     flags: { ...flags, ...fixed, log, 'watchdog-timeout': '0' } as Flags,
-    env: {},
+    env: guestVariables(),
     readFile: (path) => readFileSync(path, 'utf8'),
     modeOf: permissionsOf,
   });

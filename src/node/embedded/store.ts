@@ -90,12 +90,12 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
   }
   if (Object.hasOwn(options, 'backupUrl') && options.backupUrl === undefined)
     warn('FLOTILLA_UNDEFINED_BACKUP_URL', UNSET_BACKUP_URL);
-  return storeOf(node, bindsPort);
+  return storeOf(node, bindsPort, config.emptySelections);
 }
 
-function storeOf(node: GuestNode, bindsPort: boolean): Store {
+function storeOf(node: GuestNode, bindsPort: boolean, emptySelections: ConnectOptions['emptySelections']): Store {
   const { address } = node.supervisor;
-  const clients = new LocalClients(channelOf(node, bindsPort));
+  const clients = new LocalClients(channelOf(node, bindsPort), emptySelections);
   const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
   const closed = node.released.then(() => {
     if (node.failure === undefined) return;

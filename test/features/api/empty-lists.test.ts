@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { WebSocket } from 'ws';
-import { defineEvents } from '../../../src/client/index.js';
+import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -52,6 +52,7 @@ test(
         await client.group(key, { [key]: [] }).create();
         assert.match(String(warnings), new RegExp(`${key}: an empty list`));
       }
+      assert.match(String(warnings), /pass a computed list as subtree/);
       assert.deepEqual(await toArray(client.scheduled({ glob: [] })), []);
       assert.deepEqual(await toArray(client.group('all').parked({ glob: [] })), []);
     });
@@ -162,5 +163,40 @@ test(
       const { filter } = await post('channels', { name: 'first' });
       assert.deepEqual((await post('channels', { name: 'second', filter })).filter, filter);
     });
+  }),
+);
+
+test(
+  'a node and a client can each refuse empty selections',
+  withEmbeddedCluster({ nodes: 1, args: ['--empty-selections', 'refuse'] }, async (cluster) => {
+    const { port } = cluster.node(1);
+    await using parent = new FlotillaClient({ hosts: `127.0.0.1:${port}`, emptySelections: 'refuse' });
+    await using client = parent.forStream('default');
+    const url = `http://127.0.0.1:${port + 1000}/v1/streams/default/channels`;
+    const [glob, group] = [[], client.group('g')];
+    await group.create();
+    for (const call of [
+      () => toArray(client.withMetadata({ user: 'u7' }).read({ glob })),
+      () => toArray(client.typed(defineEvents({ '/a': v.any() })).read({ glob })),
+      () => client.tail({ type: [] }).next(),
+      () => toArray(client.scheduled({ glob })),
+      () => client.aggregate({ glob, tags: ['t'] }, 0, (count) => count + 1).read(),
+      () => client.channel('c').create({ glob }),
+      () => client.projection('p', { glob }),
+      () => client.webhook('w').create({ url, type: [] }),
+      () => client.group('h', { glob }).create(),
+      () => group.set({ glob }),
+      () => toArray(group.parked({ glob })),
+    ])
+      await assert.rejects(async () => call(), EMPTY, String(call));
+    await assert.rejects(group.retryNow({ ids: undefined }), /ids: has no value/);
+    await assert.rejects(group.replayParked({ glob: undefined }), /glob: has no value/);
+    const stored = await client.channel('all').create({});
+    assert.deepEqual(await toArray(client.read({ glob: stored.glob, type: stored.type })), []);
+
+    const body = JSON.stringify({ name: 'c', filter: { globs: [] } });
+    const response = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+    assert.equal(response.status, 400);
+    assert.match(await response.text(), /filter.globs: must not be empty/);
   }),
 );
