@@ -89,9 +89,9 @@ test('a stalled listing closes its cursors, and resumes with the same limit and 
 
 test('one caller cannot hold all open reads', async () => {
   const { readResources, list } = await node();
-  for (let count = 0; count < 0.75 * LIMITS.openReads; count++) readResources.enter(SLOW);
+  for (let count = 0; count < LIMITS.openReads; count++) readResources.enter(SLOW);
   await assert.rejects(list(SLOW, 1).next(), REFUSED);
-  await list(OTHER, 1).next();
+  for await (const page of list(OTHER, 1)) assert.equal(page.length, 1);
   readResources.leave(SLOW);
   await list(SLOW, 1).next();
 });
@@ -112,9 +112,9 @@ function forwarder(isLasting: boolean) {
 
 test('one caller cannot hold all forwarded calls', async () => {
   for (const open of [forwarder(true), forwarder(false)]) {
-    const calls = Array.from({ length: 0.75 * LIMITS.relayedCalls }, () => open(SLOW));
+    const calls = Array.from({ length: LIMITS.relayedCalls }, () => open(SLOW));
     assert.throws(() => open(SLOW), { ...REFUSED, leader: 'leader:3000' });
-    open(OTHER);
+    await open(OTHER).receive(() => undefined);
     await calls[0].receive(() => undefined);
     open(SLOW);
   }
@@ -123,9 +123,10 @@ test('one caller cannot hold all forwarded calls', async () => {
 test('one caller cannot fill the buffer for forwarded batches', async () => {
   const open = forwarder(true);
   const [stalled, half] = [open(SLOW), LIMITS.relayedBytes / 2];
-  await stalled.send({}, half);
-  assert.throws(() => open(SLOW).send({}, half), REFUSED);
-  await open(OTHER).send({}, half);
+  await stalled.send({}, LIMITS.relayedBytes);
+  assert.throws(() => open(SLOW).send({}, 1), REFUSED);
+  await open(OTHER).send({}, LIMITS.relayedBytes / 8);
+  assert.throws(() => open(OTHER).send({}, 1), REFUSED);
   await stalled.receive(() => undefined);
   await open(SLOW).send({}, half);
 });

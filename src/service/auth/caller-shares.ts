@@ -1,19 +1,22 @@
 import type { Caller } from '../../base/index.js';
 
+/** The reserve comes on top of the limit, because an application with a single key may rely on all of that. */
+const RESERVE_SHARE = 1 / 8;
+
 /**
- * Counts the use of a resource that callers may hold for as long as they like. An API key or a user gets three quarters
- * of it. Callers without an account cannot be told apart.
+ * Counts the use of a resource that callers may hold for as long as they like. Once it is used up, a reserve serves the
+ * API keys and users that hold little of it. Callers without an account cannot be told apart.
  */
 export class CallerShares {
   private used = 0;
   private readonly byPrincipal = new Map<string, number>();
 
-  /** Describes the limit that `amount` would exceed, if any. A single amount may exceed an unused limit. */
-  exceeded(caller: Caller | undefined, amount: number, limit: number): string | undefined {
-    if (this.used > 0 && this.used + amount > limit) return `${limit}`;
-    const own = hasAccount(caller) ? (this.byPrincipal.get(caller.principal) ?? 0) : 0;
-    const share = Math.ceil((3 * limit) / 4);
-    return own > 0 && own + amount > share ? `${share} per caller` : undefined;
+  /** Whether the caller may take `amount`. A single amount may exceed an unused limit. */
+  admits(caller: Caller | undefined, amount: number, limit: number): boolean {
+    if (this.used === 0 || this.used + amount <= limit) return true;
+    if (!hasAccount(caller)) return false;
+    const reserve = Math.ceil(RESERVE_SHARE * limit);
+    return (this.byPrincipal.get(caller.principal) ?? 0) + amount <= reserve && this.used + amount <= limit + reserve;
   }
 
   /** A negative amount releases the resource. */

@@ -72,11 +72,10 @@ export class ReadResources {
 
   /** Counts a read as open until {@link leave}. Throws TOO_MANY_REQUESTS at the limit. */
   enter(caller?: Caller): void {
-    const exceeded = this.open.exceeded(caller, 1, LIMITS.openReads);
-    if (exceeded !== undefined) {
+    if (!this.open.admits(caller, 1, LIMITS.openReads)) {
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
-        `this node has reached its limit of open reads (${exceeded}); close some or use another node`,
+        `this node has reached its limit of ${LIMITS.openReads} open reads; close some or use another node`,
       );
     }
     this.open.add(caller, 1);

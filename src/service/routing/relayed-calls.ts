@@ -90,9 +90,8 @@ export class RelayedCalls {
     const { isLasting } = options;
     const kind = isLasting ? 'streaming' : 'calls';
     const limit = (isLasting ? this.relay.connections : undefined) ?? LIMITS.relayedCalls;
-    const exceeded = this.forwarded[kind].exceeded(caller, 1, limit);
-    if (exceeded !== undefined) {
-      const message = `this node is forwarding too many calls (its limit is ${exceeded}); use the leader`;
+    if (!this.forwarded[kind].admits(caller, 1, limit)) {
+      const message = `this node is forwarding too many calls (its limit is ${limit}); use the leader`;
       throw new FlotillaError('TOO_MANY_REQUESTS', message, { leader: this.relay.addressOf(to) });
     }
     const { principal, accountRef } = caller;
@@ -108,7 +107,7 @@ export class RelayedCalls {
     };
     return {
       send: (payload, bytes) => {
-        if (bytes > 0 && this.unsentBytes.exceeded(caller, bytes, LIMITS.relayedBytes) !== undefined)
+        if (bytes > 0 && !this.unsentBytes.admits(caller, bytes, LIMITS.relayedBytes))
           throw new FlotillaError(
             'TOO_MANY_REQUESTS',
             'too many requests are waiting for the leader; nothing was done: try again',
