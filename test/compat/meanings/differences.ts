@@ -7,6 +7,7 @@ import type { Program } from './programs.js';
 /** One observation of a program on which a release and a later build disagree. */
 export interface Difference<Of = Program> {
   readonly program: Of;
+  /** The observed value, or `refusal` if only the release failed. A program may rely on that as a guard. */
   readonly key: string;
   readonly before: Outcome['observed'];
   readonly after: Outcome['observed'];
@@ -24,13 +25,14 @@ export function differencesOf(
     const { observed: after, messages } = present(later[at], 'an outcome is missing');
     const keys = Object.keys({ ...before, ...after }).filter((key) => !isDeepStrictEqual(before[key], after[key]));
     // If only one run failed, the other differences follow from that.
-    const causes = keys.includes('error') ? ['error'] : keys;
+    const causes = keys.includes('error') ? [after['error'] === undefined ? 'refusal' : 'error'] : keys;
     return causes.map((key) => ({ program, key, before, after, messages: messages.join('\n') }));
   });
 }
 
 export function reportOf({ program, key, before, after, messages }: Difference): string {
-  return `"${key}" differs; replay it with MEANINGS_SEED=${program.seed} MEANINGS_PROGRAMS=1
+  const change = key === 'refusal' ? 'an input that the release refused is accepted' : `"${key}" differs`;
+  return `${change}; replay it with MEANINGS_SEED=${program.seed} MEANINGS_PROGRAMS=1
 
 ${program.source}
 

@@ -7,11 +7,13 @@ import { variableOf } from './command-programs.js';
 import type { Difference } from './differences.js';
 import { HISTORY_EVENTS } from './draws.js';
 import type { Program } from './programs.js';
-import type { SelectorProgram } from './selector-programs.js';
 import type { WriteProgram } from './write-programs.js';
 
-export const RELEASES = { '0.3.0': '1e824f7', '0.4.0': 'd3fca2f' } as const;
+export const RELEASES = { '0.3.0': '1e824f7', '0.4.0': 'd3fca2f', '0.5.0': '68dee4a' } as const;
 export type Release = keyof typeof RELEASES;
+
+/** The variables that the manual tells a release's users to set before they upgrade. */
+export const UPGRADE_VARIABLES: Partial<Record<Release, object>> = { '0.4.0': { FLOTILLA_EMPTY_SELECTIONS: 'refuse' } };
 
 interface Known<Of> {
   readonly reason: string;
@@ -61,12 +63,6 @@ function hasTrueVersion({ program, after }: Difference<WriteProgram>): boolean {
 const passesCause = ({ metadata, edits }: WriteProgram): boolean =>
   [metadata, ...edits].some((each) => each?.endsWith('of the cause'));
 
-function hasEmptyTerm({ call, selector }: SelectorProgram): boolean {
-  if (call === 'replayParked') return selector.glob === undefined;
-  const types = call === 'HTTP channel' ? selector.types : selector.type;
-  return !/erase|drop/.test(call) && (isEmptyList(selector.glob) || isEmptyList(types));
-}
-
 const isRefused = ({ after }: Difference<unknown>, error: string): boolean =>
   after['error'] === error && listOf(after['stored']).length === HISTORY_EVENTS;
 
@@ -115,7 +111,7 @@ const KNOWN: { readonly [Of in Program as Of['family']]: readonly Known<Of>[] } 
     {
       reason: 'An older draft that does not declare its version gets the current one as in 0.3.0, with a warning',
       from: ['0.4.0'],
-      keys: ['version', 'amount', 'error'],
+      keys: ['version', 'amount', 'refusal'],
       applies: ({ program: { origin, copy, version, dataVersion }, after, messages }) =>
         origin === 'older draft' &&
         (copy === 'fields' || (dataVersion === 1 && copy !== 'json')) &&
@@ -133,7 +129,7 @@ const KNOWN: { readonly [Of in Program as Of['family']]: readonly Known<Of>[] } 
     {
       reason: "0.4.0 took the version from another event's metadata",
       from: ['0.4.0'],
-      keys: ['version', 'amount', 'error'],
+      keys: ['version', 'amount', 'refusal'],
       applies: (difference) => passesCause(difference.program) && hasTrueVersion(difference),
     },
     {
@@ -163,8 +159,8 @@ const KNOWN: { readonly [Of in Program as Of['family']]: readonly Known<Of>[] } 
     {
       reason: '0.4.0 added params to the scope',
       from: ['0.3.0'],
-      keys: ['error'],
-      applies: ({ program: { scope }, after }) => typeof scope === 'object' && 'params' in scope && !after['error'],
+      keys: ['refusal'],
+      applies: ({ program: { scope } }) => typeof scope === 'object' && 'params' in scope,
     },
   ],
   selector: [
@@ -176,13 +172,6 @@ const KNOWN: { readonly [Of in Program as Of['family']]: readonly Known<Of>[] } 
         /erase|drop/.test(difference.program.call) &&
         Object.values(difference.program.selector).some((term) => term === undefined || isEmptyList(term)) &&
         isRefused(difference, 'INVALID_ARGUMENT'),
-    },
-    {
-      reason: 'If nothing is deleted, an empty term selects all, as in 0.3.0, and causes a warning',
-      from: ['0.4.0'],
-      keys: ['error'],
-      applies: ({ program, after, messages }) =>
-        hasEmptyTerm(program) && !after['error'] && /^FLOTILLA_EMPTY_SELECTION|^Warning: .*empty list/m.test(messages),
     },
   ],
   command: [

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { scaled } from '../../support/scale.js';
 import { type Difference, differencesOf, reportOf } from './differences.js';
-import { RELEASES, type Release, reasonFor, tagChanges } from './known-differences.js';
+import { RELEASES, type Release, reasonFor, tagChanges, UPGRADE_VARIABLES } from './known-differences.js';
 import { type Outcome, outcomesOf } from './outcomes.js';
 import { programOf } from './programs.js';
 
@@ -12,18 +12,22 @@ const programs = Array.from({ length }, (_, at) => programOf(Number(seed ?? 1) +
 
 const runs = new Map<string, Promise<Outcome[]>>();
 
-function outcomesWith(build: Release | 'current'): Promise<Outcome[]> {
-  const run = runs.get(build) ?? outcomesOf(programs, build === 'current' ? undefined : RELEASES[build]);
-  runs.set(build, run);
+function outcomesWith(build: Release | 'current', variables?: object): Promise<Outcome[]> {
+  // No release so far reads the variables, so each needs only one run.
+  const key = build === 'current' ? JSON.stringify([variables]) : build;
+  const run =
+    runs.get(key) ??
+    (build === 'current' ? outcomesOf(programs, undefined, variables) : outcomesOf(programs, RELEASES[build]));
+  runs.set(key, run);
   return run;
 }
 
 async function unlisted(release: Release, later: Release | 'current'): Promise<Difference[]> {
-  const [before, after] = await Promise.all([outcomesWith(release), outcomesWith(later)]);
+  const [before, after] = await Promise.all([outcomesWith(release), outcomesWith(later, UPGRADE_VARIABLES[release])]);
   return differencesOf(programs, before, after).filter((each) => reasonFor(each, release) === undefined);
 }
 
-for (const release of (Object.keys(RELEASES) as Release[]).slice(-2))
+for (const release of Object.keys(RELEASES) as Release[])
   test(`generated programs store and select the same events as with ${release}`, async () => {
     const differences = await unlisted(release, 'current');
     const seeds = [...new Set(differences.map(({ program }) => program.seed))];
@@ -62,3 +66,8 @@ for (const [name, isBreak] of Object.entries(BREAKS))
   test(`the comparison with 0.3.0 finds that 0.4.0 ${name}`, needsDefaultSeeds, async () => {
     assert.ok((await unlisted('0.3.0', '0.4.0')).some(isBreak));
   });
+
+test('the comparison with 0.4.0 finds that 0.5.0 accepts an empty list of globs', needsDefaultSeeds, async () => {
+  const reports = (await unlisted('0.4.0', '0.5.0')).map(reportOf);
+  assert.ok(reports.some((report) => /^an input that the release refused is accepted.*glob: \[\]/s.test(report)));
+});

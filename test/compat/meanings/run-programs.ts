@@ -2,10 +2,12 @@
  * Runs generated programs with the node, client and CLI of one build. It reads `sources.json` from the working
  * directory, and writes `outcomes.json`. The arguments are an HTTP port and, for a release, the URL of its modules.
  */
+import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import * as v from 'valibot';
+import { WebSocket } from 'ws';
 import type * as commandLine from '../../../cli/command-line.js';
 import type * as clients from '../../../src/client/index.js';
 import type * as clientWarnings from '../../../src/client/warnings.js';
@@ -29,7 +31,8 @@ process.emitWarning = (message, options) => {
 for (const emitter of [process, process.stdout]) emitter.setMaxListeners(0);
 
 const home = process.cwd();
-const store = await open({ dataDir: join(home, 'data'), actorId: 3, port: 0, httpPort: Number(httpPort) });
+const flags = { 'webhook-allow': '127.0.0.1' };
+const store = await open({ flags, dataDir: join(home, 'data'), actorId: 3, port: 0, httpPort: Number(httpPort) });
 
 /** Diverts a stream's output into `texts`, and returns a function that ends this. */
 function divert(stream: NodeJS.WriteStream, texts: string[]): () => void {
@@ -54,12 +57,23 @@ async function flotilla(stream: string, args: readonly string[], variables: obje
   return printed.join('');
 }
 
-async function post(stream: string, path: string, body: object): Promise<void> {
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+async function post(stream: string, path: string, body: object, extra?: object): Promise<void> {
+  const headers = { 'content-type': 'application/json', ...extra };
+  const request = { method: 'POST', headers, body: JSON.stringify(body) };
   const response = await fetch(`http://127.0.0.1:${httpPort}/v1/streams/${stream}/${path}`, request);
   const { code, detail } = JSON.parse(await response.text());
   if (!response.ok) throw Object.assign(new Error(detail), { code });
   if (response.headers.has('warning')) messages.push(`Warning: ${response.headers.get('warning')}`);
+}
+
+async function send(stream: string, message: object): Promise<void> {
+  const socket = new WebSocket(`ws://127.0.0.1:${httpPort}/v1/streams/${stream}/socket`);
+  await once(socket, 'open');
+  socket.send(JSON.stringify(message));
+  const reply = String((await once(socket, 'message'))[0]);
+  socket.close();
+  const { op, code } = JSON.parse(reply);
+  if (op === 'error') throw Object.assign(new Error(reply), { code });
 }
 
 interface Stream {
@@ -89,7 +103,9 @@ async function run(source: string, name: string): Promise<Outcome> {
     observe: (values: object) => Object.assign(observed, values),
     name,
     flotilla: (args: readonly string[], variables?: object) => flotilla(stream.name, args, variables),
-    post: (path: string, body: object) => post(stream.name, path, body),
+    post: (path: string, body: object, headers?: object) => post(stream.name, path, body, headers),
+    send: (message: object) => send(stream.name, message),
+    url: `http://127.0.0.1:${httpPort}/none`,
     files: () => readdir('.'),
     newStream: async (events: clients.EventInput[]) => {
       process.chdir(await mkdtemp(join(home, 'files-')));

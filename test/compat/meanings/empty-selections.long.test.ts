@@ -1,0 +1,77 @@
+/** Passes every form of empty selection to every call that takes one, which random programs would take long to do. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { literal } from './draws.js';
+import { RELEASES, UPGRADE_VARIABLES } from './known-differences.js';
+import { type Outcome, outcomesOf } from './outcomes.js';
+
+const termsWith = (glob: string, type: string, subtree: string): object[] => [
+  {},
+  { [glob]: ['/a'] },
+  { [glob]: [] },
+  { [glob]: undefined },
+  { [type]: [] },
+  { [subtree]: [] },
+  { [glob]: [], [type]: [] },
+  { [glob]: [], tags: ['t'] },
+  { [glob]: [], [subtree]: ['/a'] },
+  { [glob]: ['/a'], [type]: [] },
+  { [glob]: [], [type]: [], exclude: [], where: [], ignoreCase: false },
+];
+
+const OF_BOTH_CLIENTS = [
+  'all(store.read(terms))',
+  'store.group(name, terms).create()',
+  'store.group(name).create().then(() => store.group(name).set(terms))',
+  'store.projection(name, terms)',
+  'store.aggregate(terms, 0, (count) => count + 1).read()',
+];
+
+const OF_CLIENT = [
+  ...['client', 'typed'].flatMap((store) => OF_BOTH_CLIENTS.map((call) => call.replaceAll('store', store))),
+  'all(client.scheduled(terms))',
+  'client.channel(name).create(terms)',
+  'client.webhook(name).create({ url, ...terms }).then(() => client.webhook(name).delete())',
+  'client.append([{ namespace: "/b" }], { expectNone: [terms] })',
+  'all(group.parked(terms))',
+  'group.replayParked(terms)',
+  "group.retryNow('glob' in terms ? { ids: terms.glob } : {})",
+  "send({ op: 'subscribe', id: name, ...terms })",
+];
+
+const OF_HTTP = [
+  "post('channels', { name, filter: terms })",
+  "post('groups', { name, settings: { filter: terms } })",
+  "post('webhooks', { name, settings: { url, filter: terms } }).then(() => client.webhook(name).delete())",
+  "client.projection('p').create().then(() => post('projections/p/rebuild', { filter: terms }))",
+  "post('events', { namespace: '/b' }, { 'append-condition': JSON.stringify(terms) })",
+];
+
+const programs = [
+  ...OF_CLIENT.flatMap((call) => termsWith('glob', 'type', 'subtree').map((terms) => ({ call, terms }))),
+  ...OF_HTTP.flatMap((call) => termsWith('globs', 'types', 'subtrees').map((terms) => ({ call, terms }))),
+].map(({ call, terms }) => ({
+  call,
+  label: `${call} with ${literal(terms)}`,
+  source: `const client = await sharedStream([{ namespace: '/b' }]);
+const [typed, group] = [client.typed(defineEvents({ '/a': v.any(), '/b': v.any() })), client.group('g')];
+const terms = ${literal(terms)};
+await group.create();
+await ${call};`,
+}));
+
+const resultsOf = (outcomes: Outcome[]): string[] =>
+  outcomes.map(({ observed }, at) => `${programs[at]?.label}: ${observed['error'] ?? 'accepted'}`);
+
+for (const release of ['0.4.0', '0.5.0'] as const)
+  test(`a program of ${release} has the same empty selections refused after its upgrade`, async () => {
+    const [before, after] = await Promise.all([
+      outcomesOf(programs, RELEASES[release]),
+      outcomesOf(programs, undefined, UPGRADE_VARIABLES[release]),
+    ]);
+    const expected = new Set(resultsOf(before));
+    const changed = resultsOf(after).filter((result) => !expected.has(result));
+    assert.deepEqual(changed, []);
+    const working = programs.filter((_, at) => !after[at]?.observed['error']).map(({ call }) => call);
+    assert.deepEqual(new Set(working), new Set([...OF_CLIENT, ...OF_HTTP]));
+  });
