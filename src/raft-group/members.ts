@@ -35,7 +35,7 @@ export class Members {
   private seen: Membership;
   /** The leader's commit index in the first append that this replica received. */
   private backlogIndex: LogIndex | undefined;
-  /** The index that a replica which started far behind must apply before it serves requests. */
+  /** The index that a replica which started far behind, or had a full disk, must apply before it serves requests. */
   private catchUpIndex = 0;
   /** The last write whose result this node has relayed instead of using this replica. */
   private relayedIndex = 0;
@@ -137,7 +137,7 @@ export class Members {
     return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
   }
 
-  /** @internal Whether this replica started far behind and has not caught up. False for a voter without a leader. */
+  /** @internal Whether this replica has yet to apply {@link catchUpIndex}. False for a voter without a leader. */
   get isCatchingUp(): boolean {
     const { core, state } = this.parts;
     return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && (!this.votes || this.isParticipating);
@@ -205,6 +205,8 @@ export class Members {
 
   /** Wakes the waiters if the membership has changed. */
   onTurn(): void {
+    // The leader's first append after the disk has recovered sets the real target.
+    if (this.parts.core.isBlockedByDisk) this.catchUpIndex = Number.POSITIVE_INFINITY;
     if (this.latest === this.seen) return;
     this.seen = this.latest;
     this.checkIdentity();

@@ -133,11 +133,12 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /**
    * Whether this node is the leader or can reach it, and has seen a commit in the current term. The second check
-   * catches one-way links: a leader reports commits only to followers that it hears from.
+   * catches one-way links: a leader reports commits only to followers that it hears from. Nor does it send anything
+   * new to a follower whose disk is full.
    */
   get hasLeaderContact(): boolean {
     const { leader, core } = this;
-    if (leader === undefined || this.unreachable.has(leader)) return false;
+    if (leader === undefined || this.unreachable.has(leader) || core.isBlockedByDisk) return false;
     return core.termAt(core.commitIndex) === core.term;
   }
 
@@ -201,7 +202,13 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.expectCommits();
     // The leader's response is the earliest evidence of the commit.
     inbox.post(() => core.learnCommitted(index, term));
-    await committed.reachedByProposal(index);
+    try {
+      await committed.reachedByProposal(index);
+    } catch (error) {
+      if (!core.isBlockedByDisk) throw error;
+      // The result is still valid, and this node forwards reads until it has caught up.
+      await this.members.observeRelayedWrite(index);
+    }
   }
 
   private async forward(command: C): Promise<Proposed> {
@@ -536,6 +543,9 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     else this.state.catchUp(settledIndex);
     this.proposer.applied(this.state.appliedIndex);
     log.evict(settledIndex);
+    const limit = core.isBlockedByDisk ? commitIndex : undefined;
+    this.state.limitWaitsTo(limit);
+    this.parts.committed.limitTo(limit);
     if (commitIndex === this.parts.committed.index) return;
     this.proposer.committed(commitIndex);
     this.parts.committed.advance(commitIndex);

@@ -307,6 +307,7 @@ export class RaftCore {
     const { server, leading } = this;
     if (level !== server.diskPressure && level !== 'ok' && leading !== undefined) wakeLeader(server, leading);
     server.diskPressure = level;
+    if (level !== 'full') server.hasRejectedEvents = false;
   }
 
   /** @internal */
@@ -321,6 +322,11 @@ export class RaftCore {
     server.avoidsLeading = avoids;
     if (leading === undefined) expectLeader(server);
     else wakeLeader(server, leading);
+  }
+
+  /** @internal Whether this follower's log cannot grow until its disk has space, while the others may continue. */
+  get isBlockedByDisk(): boolean {
+    return this.server.hasRejectedEvents && this.role !== 'leader';
   }
 
   /** @internal */

@@ -42,6 +42,7 @@ export function acceptedEntries(server: ServerState, leader: ActorId, message: A
     ({ holdsEvents, index, term }) => holdsEvents === true && !server.log.matches(index, term),
   );
   if (refused === -1) return message.entries;
+  server.hasRejectedEvents = true;
   // Send the rejection before the acknowledgement, which would otherwise make the leader send more.
   const result = { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false } as const;
   server.send(leader, { ...result, diskPressure: 'full' });

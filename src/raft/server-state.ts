@@ -161,6 +161,8 @@ export class ServerState {
   role: Role;
   /** This server's disk pressure, as reported by the driver. */
   diskPressure: DiskPressure;
+  /** Whether this server has rejected an entry since its disk became full. */
+  hasRejectedEvents = false;
   /** Whether this server would serve requests badly as the leader. See disk-pressure.ts. */
   avoidsLeading = false;
   /** See withdrawal.ts. */

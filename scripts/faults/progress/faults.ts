@@ -37,6 +37,8 @@ export const FAULTS: Readonly<Record<string, (context: FaultContext) => Promise<
   async 'nearly-full-disk'(context) {
     await fill(context, [context.victim], ['low', 'full']);
     await context.endure();
+    // The node stays ready, so a load balancer keeps sending clients to it.
+    await context.endure([`own writes on ${context.victim.address}`]);
   },
 
   /** No event can be appended, but acknowledgements can. */
@@ -105,7 +107,8 @@ export const FAULTS: Readonly<Record<string, (context: FaultContext) => Promise<
   },
 
   async 'wrong-clocks'({ cluster, choose, endure }) {
-    const offsetMs = choose(60_000, 8 * HOUR_MS);
+    // A schedule waits out an error of up to a minute, so the small one must fit into the deadline.
+    const offsetMs = choose(10_000, HOUR_MS / 6, 8 * HOUR_MS);
     for (const host of cluster.hosts) host.clockOffsetMs = offsetMs;
     await endure();
     await cluster.heal();

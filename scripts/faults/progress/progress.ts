@@ -15,6 +15,7 @@ export class Progress {
   private readonly history: History;
   /** For each load, when the newest work that it has finished began. */
   private readonly begunMs = new Map<string, number>();
+  private readonly required: string[] = [];
   private readonly loops: Promise<void>[] = [];
   private readonly pausing = new Set<() => void>();
   private hurries = 0;
@@ -26,24 +27,27 @@ export class Progress {
 
   /** Adds a load that must progress. Returns the function that reports finished work by the time of its start. */
   track(load: string): (begunMs: number) => void {
-    this.begunMs.set(load, 0);
-    return (begunMs) => void this.begunMs.set(load, Math.max(begunMs, this.begunMs.get(load) ?? 0));
+    this.required.push(load);
+    return (begunMs) => this.finished(load, begunMs);
   }
 
   /** Repeats a step that must progress. It returns false if it got nothing done. */
   demand(load: string, step: () => Promise<unknown>): void {
-    const finished = this.track(load);
-    this.repeat(load, async () => {
-      const begunMs = Date.now();
-      if ((await step()) !== false) finished(begunMs);
-    });
+    this.required.push(load);
+    this.repeat(load, step);
   }
 
+  /** Repeats a step that must progress only under the faults that name its load. */
   repeat(load: string, step: () => Promise<unknown>): void {
     const loop = async (): Promise<void> => {
       while (!this.isStopped) {
         const { hurries } = this;
-        await settled(load, step()).catch((error: unknown) => this.tolerate(load, error));
+        const begunMs = Date.now();
+        try {
+          if ((await settled(load, step())) !== false) this.finished(load, begunMs);
+        } catch (error) {
+          this.tolerate(load, error);
+        }
         if (hurries === this.hurries) await this.pause();
       }
     };
@@ -64,7 +68,7 @@ export class Progress {
   }
 
   /** Waits until each load has finished work that began after this call. */
-  async require(loads = [...this.begunMs.keys()]): Promise<void> {
+  async require(loads = this.required): Promise<void> {
     const sinceMs = Date.now();
     this.hurry();
     const stuck = (): string[] => loads.filter((load) => (this.begunMs.get(load) ?? 0) <= sinceMs);
@@ -75,6 +79,10 @@ export class Progress {
   async stop(): Promise<void> {
     this.isStopped = true;
     await Promise.all(this.loops);
+  }
+
+  private finished(load: string, begunMs: number): void {
+    this.begunMs.set(load, Math.max(begunMs, this.begunMs.get(load) ?? 0));
   }
 
   private pause(): Promise<void> {

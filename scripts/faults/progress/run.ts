@@ -7,6 +7,7 @@ import { seededRandom } from '../../../src/base/index.js';
 import { pick } from '../mixed/fault-context.js';
 import { atLeast } from '../mixed/option-values.js';
 import { Cluster } from './cluster.js';
+import { seedEntropy } from './entropy.js';
 import { FAULTS, type FaultContext } from './faults.js';
 import { History } from './history.js';
 import type { Jobs } from './loads/jobs.js';
@@ -42,7 +43,7 @@ export async function progressRun(args: readonly string[]): Promise<void> {
   });
   print({ seed, count });
   const random = seededRandom(seed);
-  Math.random = seededRandom(~seed);
+  seedEntropy(~seed);
   cluster = await Cluster.start(seed, history.path);
   const progress = new Progress(history);
   const { jobs, finish } = await startWorkload(cluster, progress);

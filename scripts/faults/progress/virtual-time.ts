@@ -11,6 +11,7 @@ const TURN_MS = 0.02;
 const READING_MS = 0.001;
 /** Tasks per iteration of the real event loop, which costs a system call. */
 const TASKS_AT_ONCE = 64;
+const ORIGIN_MS = Date.UTC(2026, 0, 1);
 
 type Callback = (...args: unknown[]) => void;
 
@@ -42,8 +43,7 @@ class Task {
 
 /** Call it before loading code that keeps a reference to a timer function. Time stands until {@link startTime}. */
 export function replaceTimers(): void {
-  const originMs = Date.now();
-  Date.now = () => originMs + Math.floor(nowMs);
+  Date.now = () => ORIGIN_MS + Math.floor(nowMs);
   performance.now = () => {
     nowMs += READING_MS;
     return nowMs;

@@ -83,6 +83,11 @@ export class AppliedState<M extends StateMachine> {
     return this.waiters.reachedByProposal(index);
   }
 
+  /** @internal See `IndexWaiters.limitTo`. */
+  limitWaitsTo(index: LogIndex | undefined): void {
+    this.waiters.limitTo(index);
+  }
+
   /** Applies records up to `index`, which must be committed and locally durable. */
   advance(index: LogIndex): void {
     this.mayPause = false;

@@ -11,6 +11,7 @@ export class IndexWaiters {
   private reachedIndex: LogIndex;
   private readonly waiters = new Set<Waiter>();
   private stopped = false;
+  private limit: LogIndex | undefined;
 
   constructor(reachedIndex: LogIndex) {
     this.reachedIndex = reachedIndex;
@@ -30,10 +31,21 @@ export class IndexWaiters {
     for (const waiter of this.waiters) if (waiter.index <= index) waiter.resolve();
   }
 
-  /** Rejects with CANCELLED if `signal` is aborted first, or with SHUTTING_DOWN if the node stops. */
+  /** @internal Sets the last index that a replica with a full disk can reach. Undefined removes the limit. */
+  limitTo(index: LogIndex | undefined): void {
+    if (index === this.limit) return;
+    this.limit = index;
+    for (const waiter of this.waiters) if (waiter.index > (index ?? waiter.index)) waiter.reject(blockedByDisk());
+  }
+
+  /**
+   * Rejects with CANCELLED if `signal` is aborted first, with NOT_READY above the limit, or with SHUTTING_DOWN if the
+   * node stops.
+   */
   async reached(index: LogIndex, signal?: AbortSignal): Promise<void> {
     if (index <= this.reachedIndex) return;
     if (this.stopped) throw stopping();
+    if (index > (this.limit ?? index)) throw blockedByDisk();
     await new Promise<void>((resolve, reject) => {
       const waiter: Waiter = { index, resolve: () => settle(resolve), reject: (error) => settle(() => reject(error)) };
       const onAbort = (): void => waiter.reject(new FlotillaError('CANCELLED', 'the caller disconnected'));
@@ -96,6 +108,10 @@ export class RoleWaiters {
   wake(): void {
     for (const wake of this.waiters) wake();
   }
+}
+
+function blockedByDisk(): FlotillaError {
+  return new FlotillaError('NOT_READY', "this node's disk is too full to store the stream's new events; try again");
 }
 
 export function stopping(): FlotillaError {

@@ -199,7 +199,7 @@ export class Dispatcher {
       }
       const done = (await this.forward(remoteLeader(target, context.caller), operation, context, request)) as Done;
       // Wait for the local apply, so that the next request to this node sees the change. The wait fails only if this
-      // replica has stopped. It then serves no reads, and the leader's response is still valid.
+      // replica has stopped or its disk is full. It then serves no reads, and the leader's response is still valid.
       if (operation.effect !== 'read') await group.state.reachedByProposal(done.appliedIndex).catch(ignoreFailure);
       return done.answer;
     });

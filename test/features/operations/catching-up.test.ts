@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { GroupHost } from '../../../src/raft-group/host/group-host.js';
 import { Replicator } from '../../../src/raft-group/log/replicator.js';
 import { Members } from '../../../src/raft-group/members.js';
 import { LeaderLocator } from '../../../src/service/routing/leader-locator.js';
@@ -110,5 +111,36 @@ test(
     context.mock.getter(Members.prototype, 'isCatchingUp', () => false);
     const [event] = await toArray(client.read({ glob: '/own', consistency: 'local' }));
     assert.equal(event?.id, id);
+  }),
+);
+
+test(
+  'a follower with a full disk forwards its tails, reads and writes, and serves them again when it has caught up',
+  withCluster({ isEmbedded: true }, async (cluster, context) => {
+    const added = context.mock.method(GroupHost.prototype, 'add');
+    await cluster.start();
+    const [follower] = await cluster.followers();
+    const host = added.mock.calls.find(({ result }) => result.self === follower.actor)?.this;
+    const client = clientOf(cluster, follower);
+    await client.produce({ namespace: '/before', tags: ['old'] });
+    const tail = client.tail();
+    await tail.next();
+
+    host.diskPressureChanged('full');
+    const { id } = await client.produce({ namespace: '/own' });
+    assert.equal((await tail.next()).value.id, id);
+    await tail.return();
+    for (const consistency of ['local', 'confirmed'])
+      assert.equal((await toArray(client.read({ consistency }))).at(-1).id, id);
+    await fill(client);
+    await client.erase({ tags: ['old'] });
+
+    host.diskPressureChanged('ok');
+    const forwarded = context.mock.method(LeaderLocator.prototype, 'leaderOf');
+    await until('the follower serves reads', async () => {
+      forwarded.mock.resetCalls();
+      assert.equal((await toArray(client.read({ consistency: 'local' }))).length, ORDERS + 1);
+      return forwarded.mock.callCount() === 0;
+    });
   }),
 );

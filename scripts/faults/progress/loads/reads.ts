@@ -45,19 +45,22 @@ export function ownWrites({ cluster, ledger, progress }: LoadContext): void {
   for (const host of cluster.hosts) {
     const client = cluster.connectTo(host, 'pinned');
     const namespace = `/own/${cluster.hosts.indexOf(host) + 1}`;
-    const check = async (): Promise<void> => {
+    const check = async (): Promise<boolean> => {
       const id = await ledger.append(client, { namespace });
-      if (id === undefined) return;
+      if (id === undefined) return false;
       const { node } = host;
       const [last] = await eventsOf(client, { glob: namespace, backwards: true, limit: 1, consistency: 'local' });
       // A node that restarts has to learn again which events are committed.
       if (host.node === node)
         assert.ok(last && last.id >= id, `${host.address} acknowledged ${id}, but has ${last?.id}`);
+      return true;
     };
     progress.repeat(`own writes on ${host.address}`, async () => {
-      await check();
+      const isDone = await check();
       // The critical moment is when the node stops forwarding requests.
-      for (let left = 20; left > 0 && cluster.replicaOn(host)?.members.isCatchingUp; left--) await check();
+      const isCatchingUp = () => host.pressure === 'ok' && cluster.replicaOn(host)?.members.isCatchingUp;
+      for (let left = 20; left > 0 && isCatchingUp(); left--) await check();
+      return isDone;
     });
   }
 }
