@@ -29,7 +29,18 @@ const CASES: Readonly<Record<string, (scene: Scene) => void>> = {
   'leader: fsync hangs': ({ io, victim }) => io.hold(victim, 'sync'),
   'follower: fsync hangs': ({ io, victim }) => io.hold(victim, 'sync'),
   'leader: main thread hangs': ({ io, victim }) => io.hold(victim, 'write'),
+  'follower: main thread hangs': ({ io, victim }) => io.hold(victim, 'write'),
+  'leader: fsync and the log file hang': ({ io, victim }) => {
+    io.hold(victim, 'sync');
+    io.hold(victim, 'log');
+  },
   'leader: paused': ({ victim }) => victim.pause(),
+  'all: paused for 10 s': ({ nodes }) => {
+    for (const node of nodes) node.pause();
+    setTimeout(() => {
+      for (const node of nodes) node.resume();
+    }, 10_000);
+  },
   'all: fsync takes 1.5 s': slowDisks(1500),
   'all: fsync takes 6 s': slowDisks(6000),
 };

@@ -56,12 +56,14 @@ test(
     await cluster.ready();
     await loads.progress();
 
-    const successor = await cluster.leader();
-    io.hold(successor, 'write');
-    await until('the main thread hangs', async () => (await successor.readiness()) === undefined);
-    await loads.progress();
-    io.release(successor);
-    await cluster.ready();
+    for (const calls of [['write'], ['sync', 'log']] as const) {
+      const successor = await cluster.leader();
+      for (const call of calls) io.hold(successor, call);
+      await until('the main thread hangs', async () => (await successor.readiness()) === undefined);
+      await loads.progress();
+      io.release(successor);
+      await cluster.ready();
+    }
 
     await loads.stop();
     await client.recurring('tick').delete();

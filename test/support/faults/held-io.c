@@ -1,7 +1,7 @@
 /*
  * Preloaded into a node. Holds system calls on files below $HELD_IO_ROOT while a marker exists in $HELD_IO_MARKERS:
  * `sync` holds fsync, `write` holds writes, which also stops the main thread, and `slow` delays each fsync by as many
- * milliseconds as the marker has bytes.
+ * milliseconds as the marker has bytes. `log` holds writes to stdout.
  */
 #define _GNU_SOURCE
 #include <limits.h>
@@ -45,4 +45,9 @@ int fdatasync(int descriptor) { return held_sync(SYS_fdatasync, descriptor); }
 ssize_t pwrite64(int descriptor, const void *bytes, size_t count, off64_t position) {
   hold("write", descriptor);
   return syscall(SYS_pwrite64, descriptor, bytes, count, position);
+}
+
+ssize_t write(int descriptor, const void *bytes, size_t count) {
+  while (descriptor == STDOUT_FILENO && marker_bytes("log") >= 0) usleep(50000);
+  return syscall(SYS_write, descriptor, bytes, count);
 }

@@ -29,7 +29,7 @@ export class HeldIo {
     }
   }
 
-  hold(node: ClusterNode, calls: 'sync' | 'write'): void {
+  hold(node: ClusterNode, calls: 'sync' | 'write' | 'log'): void {
     writeFileSync(join(this.markersOf(node), calls), '');
   }
 
@@ -38,7 +38,7 @@ export class HeldIo {
   }
 
   release(node: ClusterNode): void {
-    for (const marker of ['sync', 'write', 'slow']) rmSync(join(this.markersOf(node), marker), { force: true });
+    for (const marker of ['sync', 'write', 'log', 'slow']) rmSync(join(this.markersOf(node), marker), { force: true });
   }
 
   private markersOf({ actor }: ClusterNode): string {
