@@ -47,6 +47,11 @@ ssize_t pwrite64(int descriptor, const void *bytes, size_t count, off64_t positi
   return syscall(SYS_pwrite64, descriptor, bytes, count, position);
 }
 
+/* Which of the two names libuv calls depends on how it was built. */
+ssize_t pwrite(int descriptor, const void *bytes, size_t count, off_t position) {
+  return pwrite64(descriptor, bytes, count, position);
+}
+
 ssize_t write(int descriptor, const void *bytes, size_t count) {
   while (descriptor == STDOUT_FILENO && marker_bytes("log") >= 0) usleep(50000);
   return syscall(SYS_write, descriptor, bytes, count);
