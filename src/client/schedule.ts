@@ -8,7 +8,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
 import { type Event, plainEvent } from './read/event.js';
-import { type FilterOptions, filterOf } from './read/filter-options.js';
+import { type FilterOptions, filterOf, WITHOUT_SUBTREE } from './read/filter-options.js';
 
 const SCHEDULE = proto.ScheduleServiceDefinition;
 
@@ -42,7 +42,7 @@ export async function* scheduledEvents(
   const callOptions = { signal: signalOf(options, checkScheduledOptions) };
   const { glob, type } = options;
   const terms = { glob, type, types: options.types, tags: options.tags };
-  const { globs, types, tags } = filterOf(terms, context.emptySelections);
+  const { globs, types, tags } = filterOf(terms, context.emptySelections, WITHOUT_SUBTREE);
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';
   do {

@@ -2,7 +2,7 @@
  * Converts the queries that programs and JSON documents supply. Protocol Buffers cannot tell an empty list from an
  * omitted one, so empty lists must be detected here, before they would silently match everything.
  */
-import { invalidArgument } from '../base/index.js';
+import { EMPTY_SELECTIONS_VARIABLE, invalidArgument } from '../base/index.js';
 import type { QueryItem, QueryTerms } from './query.js';
 import { excerpt } from './text.js';
 
@@ -62,18 +62,31 @@ export interface EmptyTerm {
   readonly warning: string;
 }
 
-/** `keys` are the caller's names. A filter with every key has no empty term, because the API returns that form. */
+export interface TermKeys {
+  readonly globs: string;
+  readonly types: string;
+  readonly subtrees?: string;
+}
+
+/**
+ * `keys` are the caller's names, without `subtrees` if its call has none. A filter with every key has no empty term,
+ * because the API returns that form.
+ */
 export function emptyTermOf(
   terms: { readonly [Key in keyof QueryTerms | 'where']?: unknown },
-  keys = { globs: 'globs', types: 'types', subtrees: 'subtrees' },
+  keys: TermKeys = { globs: 'globs', types: 'types', subtrees: 'subtrees' },
 ): EmptyTerm | undefined {
   const { globs, types, exclude, where, ignoreCase, subtrees, templates } = terms;
   if (globs && types && exclude && where && ignoreCase !== undefined) return undefined;
   const isEmpty = (list: unknown): boolean => Array.isArray(list) && list.length === 0;
   // Subtrees and templates are alternatives to globs, so they still restrict the namespaces.
   if (isEmpty(globs) && (subtrees ?? templates) === undefined) {
-    const advice = `pass a computed list as ${keys.subtrees}, which is refused if empty, or use /**/* to select all`;
-    return { key: keys.globs, warning: `${keys.globs}: an empty list selects all namespaces; ${advice}` };
+    const guard =
+      keys.subtrees === undefined
+        ? `set ${EMPTY_SELECTIONS_VARIABLE}=refuse to refuse it`
+        : `pass a computed list as ${keys.subtrees}, which is refused if empty`;
+    const warning = `${keys.globs}: an empty list selects all namespaces; ${guard}, or use /**/* to select all`;
+    return { key: keys.globs, warning };
   }
   if (!isEmpty(types)) return undefined;
   return { key: keys.types, warning: `${keys.types}: an empty list selects all types; omit the key if you mean that` };

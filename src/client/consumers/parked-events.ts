@@ -9,7 +9,7 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
-import { filterOf } from '../read/filter-options.js';
+import { filterOf, WITHOUT_SUBTREE } from '../read/filter-options.js';
 import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
@@ -137,5 +137,6 @@ function selectionOf(
   context: ClientContext,
   { glob, limit }: ParkedOptions,
 ): Pick<proto.ListParkedRequest, 'globs' | 'limit'> {
-  return { globs: filterOf({ glob }, context.emptySelections).globs, limit: countOf(limit, 'limit') };
+  const { globs } = filterOf({ glob }, context.emptySelections, WITHOUT_SUBTREE);
+  return { globs, limit: countOf(limit, 'limit') };
 }

@@ -5,6 +5,7 @@ import {
   queryItemsFrom,
   refuseEmptyList,
   requiredTextsFrom,
+  type TermKeys,
 } from '../../event/index.js';
 import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
@@ -104,12 +105,16 @@ function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryIt
   return withoutEmptyLists({ glob: globs, subtree: subtrees, templates, types, tags });
 }
 
+/** For a call that has no `subtree` option, so that a warning does not recommend it. */
+export const WITHOUT_SUBTREE: TermKeys = { globs: 'glob', types: 'type' };
+const ALL_KEYS: TermKeys = { ...WITHOUT_SUBTREE, subtrees: 'subtree' };
+
 /**
  * Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. Pass the
  * client's `emptySelections` if the options come from the application.
  */
-export function filterOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
-  const filter = termsOf(options, emptySelections);
+export function filterOf(options: FilterOptions, emptySelections?: EmptySelections, keys?: TermKeys): proto.Filter {
+  const filter = termsOf(options, emptySelections, keys);
   compileFilter(filter);
   warnOfTemplates(filter);
   return filter;
@@ -130,7 +135,7 @@ function warnOfTemplates({ globs: glob, subtrees: subtree, templates, exclude, a
   warnOfTemplate({ exclude, glob, subtree, templates, anyOf }, 'filter');
 }
 
-function termsOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
+function termsOf(options: FilterOptions, emptySelections?: EmptySelections, keys = ALL_KEYS): proto.Filter {
   const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
   const ofType = textsOf(type, 'type');
   if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
@@ -139,7 +144,7 @@ function termsOf(options: FilterOptions, emptySelections?: EmptySelections): pro
   if (isDoubtful(glob) || isDoubtful(type)) {
     const empty = emptyTermOf(
       { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
-      { globs: 'glob', types: 'type', subtrees: 'subtree' },
+      keys,
     );
     if (empty !== undefined) {
       if (emptySelectionsOf(emptySelections) === 'refuse') refuseEmptyList(empty.key);

@@ -7,7 +7,7 @@ import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { captureCodedWarnings, captureWarnings } from '../../support/warnings.js';
 
 const EMPTY = { code: 'INVALID_ARGUMENT', message: /must not be empty/ };
 
@@ -53,8 +53,17 @@ test(
         assert.match(String(warnings), new RegExp(`${key}: an empty list`));
       }
       assert.match(String(warnings), /pass a computed list as subtree/);
+    });
+
+    await context.test('does not get the advice to use subtree from a call that lacks it', async (inner) => {
+      const warnings = captureCodedWarnings(inner);
       assert.deepEqual(await toArray(client.scheduled({ glob: [] })), []);
       assert.deepEqual(await toArray(client.group('all').parked({ glob: [] })), []);
+      assert.equal(warnings.length, 1);
+      assert.match(
+        String(warnings),
+        /glob: an empty list selects all namespaces; set FLOTILLA_EMPTY_SELECTIONS=refuse/,
+      );
     });
 
     await context.test('restricts nothing over HTTP and WebSocket, with a warning', async (inner) => {
