@@ -72,7 +72,13 @@ export class RecurringAccess {
   }
 
   /** Authorizes a change that keeps the owner, and whose event has this namespace. */
-  async keptOwner(namespace: string, { name, owner, event }: RecurringSchedule): Promise<AccountRef> {
+  async keptOwner(namespace: string, name: string, before: RecurringSchedule | undefined): Promise<AccountRef> {
+    if (before === undefined)
+      throw new FlotillaError(
+        'NOT_FOUND',
+        `recurring schedule "${name}" not found, so there is no owner to keep; create it without that option`,
+      );
+    const { owner, event } = before;
     const { permissions } = this.context.caller;
     const refusal = `cannot keep the owner of recurring schedule "${name}"`;
     if (!this.manages(permissions, namespace) || !this.manages(permissions, event?.namespace))

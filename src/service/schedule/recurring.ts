@@ -144,7 +144,7 @@ async function setSchedule(
     { ...request, event },
     {
       findOwner: async (stored, isUnchanged) => {
-        if (keepsOwner) return await access.keptOwner(event.namespace, stream.recurring.get(target));
+        if (keepsOwner) return await access.keptOwner(event.namespace, target.name, stored);
         const owner = await access.ownerAfterSet(event.namespace, stored, isUnchanged);
         // This lookup can fail, so it must precede the commit.
         if (isSecured && stored && (await access.locksOut(stored.owner, owner, event.namespace)))

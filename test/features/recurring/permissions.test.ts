@@ -202,7 +202,7 @@ test(
     const ops = await key('ops', [MANAGER, { actions: ['append'] }]);
     const change = (client: FlotillaClient, namespace = event.namespace) =>
       client.recurring('job').set({ ...monthly, event: { namespace }, keepOwner: true });
-    await assert.rejects(change(admin), { code: 'NOT_FOUND' });
+    await assert.rejects(change(admin), { code: 'NOT_FOUND', message: /no owner to keep/ });
     const info = await app.recurring('job').set(yearly);
     await assert.rejects(change(await key('peer', [PRODUCER])), DENIED);
     await assert.rejects(change(await key('manager', [{ actions: ['manage'] }])), DENIED);
