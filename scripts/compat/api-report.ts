@@ -41,6 +41,7 @@ export function apiReport(root: string): ApiReport {
   const entries = Object.entries(ENTRIES)
     .map(([entry, folder]) => ({ entry, path: join(root, 'dist/src', folder, 'index.d.ts') }))
     .filter(({ path }) => existsSync(path));
+  if (entries.length === 0) throw new Error(`${root} has no type declarations; run "npm run setup"`);
   const program = ts.createProgram(
     entries.map(({ path }) => path),
     {
