@@ -34,6 +34,7 @@ exports:
     cors-origin?: [ string, "true", { Array<0>: string } ]
     data-dir?: [ string, "true", { Array<0>: string } ]
     election-timeout?: [ string, "true", { Array<0>: string } ]
+    empty-selections?: [ string, "true", { Array<0>: string } ]
     heartbeat-interval?: [ string, "true", { Array<0>: string } ]
     host?: [ string, "true", { Array<0>: string } ]
     http-port?: [ string, "true", { Array<0>: string } ]
@@ -168,6 +169,7 @@ exports:
     deadLetters: Counter
     diskBallastBytes: Gauge
     diskFreeBytes: Gauge
+    diskHangSeconds: Gauge
     diskMinFreeBytes: Gauge
     diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } }
     diskReserveBytes: Gauge
@@ -404,6 +406,7 @@ exports:
       '"cors-origin"',
       '"data-dir"',
       '"election-timeout"',
+      '"empty-selections"',
       '"heartbeat-interval"',
       '"host"',
       '"http-port"',
@@ -470,6 +473,7 @@ exports:
         '"cors-origin"',
         '"data-dir"',
         '"election-timeout"',
+        '"empty-selections"',
         '"heartbeat-interval"',
         '"host"',
         '"http-port"',
@@ -611,6 +615,7 @@ exports:
             deadLetters: Counter,
             diskBallastBytes: Gauge,
             diskFreeBytes: Gauge,
+            diskHangSeconds: Gauge,
             diskMinFreeBytes: Gauge,
             diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } },
             diskReserveBytes: Gauge,
@@ -852,6 +857,7 @@ exports:
             '"cors-origin"',
             '"data-dir"',
             '"election-timeout"',
+            '"empty-selections"',
             '"heartbeat-interval"',
             '"host"',
             '"http-port"',
@@ -937,6 +943,7 @@ exports:
             '"cors-origin"',
             '"data-dir"',
             '"election-timeout"',
+            '"empty-selections"',
             '"heartbeat-interval"',
             '"host"',
             '"http-port"',
@@ -1088,6 +1095,7 @@ exports:
             deadLetters: Counter,
             diskBallastBytes: Gauge,
             diskFreeBytes: Gauge,
+            diskHangSeconds: Gauge,
             diskMinFreeBytes: Gauge,
             diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } },
             diskReserveBytes: Gauge,
@@ -1429,6 +1437,7 @@ exports:
       '"CONNECTION_LIMIT"',
       '"CONNECTION_REFUSED"',
       '"COPIED_DIRECTORY"',
+      '"DISK_HANGING"',
       '"EVENTS_ERASED"',
       '"IDEMPOTENCY_KEY_REUSED"',
       '"INCARNATION_MISMATCH"',
@@ -1678,6 +1687,7 @@ exports:
                 '"CONNECTION_LIMIT"',
                 '"CONNECTION_REFUSED"',
                 '"COPIED_DIRECTORY"',
+                '"DISK_HANGING"',
                 '"EVENTS_ERASED"',
                 '"IDEMPOTENCY_KEY_REUSED"',
                 '"INCARNATION_MISMATCH"',
@@ -2324,6 +2334,7 @@ types:
     compression?: boolean
     connectTimeoutMs?: number
     discover?: boolean
+    emptySelections?: [ '"refuse"', '"warn"' ]
     followLeader?: boolean
     hosts?: [ string, { Array<0>: string } ]
     identity?: $Identity
@@ -2414,6 +2425,7 @@ types:
         cors-origin?: [ string, "true", { Array<0>: string } ],
         data-dir?: [ string, "true", { Array<0>: string } ],
         election-timeout?: [ string, "true", { Array<0>: string } ],
+        empty-selections?: [ string, "true", { Array<0>: string } ],
         heartbeat-interval?: [ string, "true", { Array<0>: string } ],
         host?: [ string, "true", { Array<0>: string } ],
         http-port?: [ string, "true", { Array<0>: string } ],
@@ -2457,6 +2469,7 @@ types:
     compression?: boolean
     connectTimeoutMs?: number
     discover?: boolean
+    emptySelections?: [ '"refuse"', '"warn"' ]
     followLeader?: boolean
     maxEventBytes?: number
     onRetry?: { (): { arg0: $Retry_2, returns: void } }
@@ -3223,6 +3236,7 @@ types:
         '"CONNECTION_LIMIT"',
         '"CONNECTION_REFUSED"',
         '"COPIED_DIRECTORY"',
+        '"DISK_HANGING"',
         '"EVENTS_ERASED"',
         '"IDEMPOTENCY_KEY_REUSED"',
         '"INCARNATION_MISMATCH"',
@@ -3295,6 +3309,7 @@ types:
     backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
+    blockedReason?: string
     declined: number
     exclude: { Array<0>: string }
     failing: number
@@ -4087,6 +4102,7 @@ types:
         cors-origin?: [ number, string, boolean, { Array<0>: string } ],
         data-dir?: [ number, string, boolean, { Array<0>: string } ],
         election-timeout?: [ number, string, boolean, { Array<0>: string } ],
+        empty-selections?: [ number, string, boolean, { Array<0>: string } ],
         heartbeat-interval?: [ number, string, boolean, { Array<0>: string } ],
         host?: [ number, string, boolean, { Array<0>: string } ],
         http-port?: [ number, string, boolean, { Array<0>: string } ],
@@ -4580,6 +4596,7 @@ types:
     cron?: string
     event: generic
     everyMs?: number
+    keepOwner?: boolean
     timeZone?: string
   $RecurringSchedule:
     (class): "true"
@@ -4932,6 +4949,7 @@ types:
     corsOrigins: { Array<0>: string }
     dataDirectory: string
     electionTimeoutMs: number
+    emptySelections?: [ '"refuse"', '"warn"' ]
     eventDataBytes: number
     heartbeatIntervalMs: number
     host: string
@@ -4966,6 +4984,7 @@ types:
     corsOrigins?: { Array<0>: string }
     dataDirectory: string
     electionTimeoutMs: number
+    emptySelections?: [ '"refuse"', '"warn"' ]
     eventDataBytes: number
     heartbeatIntervalMs: number
     host: string
@@ -5284,6 +5303,7 @@ types:
                 compression?: boolean,
                 connectTimeoutMs?: number,
                 discover?: boolean,
+                emptySelections?: [ '"refuse"', '"warn"' ],
                 followLeader?: boolean,
                 maxEventBytes?: number,
                 onRetry?: { (): { arg0: $Retry, returns: void } },
@@ -5968,6 +5988,7 @@ types:
                     backlogCountedThrough: number,
                     backoffMaxMs: number,
                     backoffMs: number,
+                    blockedReason?: string,
                     createdBy?: string,
                     exclude: { Array<0>: string },
                     failing: number,
@@ -6063,6 +6084,7 @@ types:
     backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
+    blockedReason?: string
     createdBy?: string
     exclude: { Array<0>: string }
     failing: number
