@@ -16,7 +16,7 @@ export class LocalClients {
   private isClosed = false;
 
   /** `emptySelections` is the setting of the nodes, which their clients inherit. */
-  constructor(channel: ChannelSecurity, emptySelections: ClientOptions['emptySelections']) {
+  constructor(channel: ChannelSecurity, emptySelections?: ClientOptions['emptySelections']) {
     this.emptySelections = emptySelections;
     this.channel = channel;
   }
