@@ -113,7 +113,8 @@ if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
   process.stderr.write(
     '       npm run faults -- progress [--seed N] [--count 50] [--faults KIND...]\n' +
-      '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS]\n',
+      '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...]' +
+      ' [--aged COMMANDS]\n',
   );
   process.exit(2);
 }

@@ -50,7 +50,7 @@ export class NoLocalReplicaError extends FlotillaError {
     this.findReplica = findReplica;
   }
 
-  /** @internal Await this before relaying a write's result, so that the caller's later reads on this node include it. */
+  /** @internal Await this before relaying a write's result, so that later reads on this node include it. */
   observeWrite(index: number): Promise<void> | undefined {
     const group = this.findReplica?.()?.group;
     group?.expectCommits();
