@@ -8,6 +8,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['throughput', () => import('./throughput.js')],
   ['postgres', () => import('./postgres/compare.js')],
   ['service', () => import('./service/compare.js')],
+  ['consumers', () => import('./consumers/compare.js')],
   ['history', () => import('./history/compare.js')],
   ['groups', () => import('./groups.js')],
   ['erasure', () => import('./erasure.js')],

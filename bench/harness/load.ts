@@ -46,18 +46,29 @@ export async function repeatEach(operations: readonly Operation[], isOver: IsOve
   return { completed, perSecond: (1000 * completed) / (performance.now() - startMs), latenciesMs };
 }
 
-/** Measures two sides in turn and swaps their order every round, so that changes in the machine's speed affect both. */
+/**
+ * Measures the sides in turn and reverses their order every round, so that changes in the machine's speed affect all.
+ * Each round's results are in the order of `sides`.
+ */
+export async function takeTurns<Side, Result>(
+  sides: readonly Side[],
+  rounds: number,
+  measure: (side: Side, round: number) => Promise<Result>,
+): Promise<Result[][]> {
+  const results = times(rounds, (): Result[] => []);
+  const turns = [...sides.entries()];
+  for (const [round, row] of results.entries()) {
+    for (const [at, side] of turns) row[at] = await measure(side, round);
+    turns.reverse();
+  }
+  return results;
+}
+
+/** `takeTurns` for two sides. */
 export async function alternate<Side, Result>(
-  [one, other]: Pair<Side>,
+  sides: Pair<Side>,
   rounds: number,
   measure: (side: Side) => Promise<Result>,
 ): Promise<Pair<Result>[]> {
-  const results: Pair<Result>[] = [];
-  for (let round = 0; round < rounds; round++) {
-    const isSwapped = round % 2 === 1;
-    const first = await measure(isSwapped ? other : one);
-    const second = await measure(isSwapped ? one : other);
-    results.push(isSwapped ? [second, first] : [first, second]);
-  }
-  return results;
+  return (await takeTurns(sides, rounds, (side) => measure(side))) as [Result, Result][];
 }

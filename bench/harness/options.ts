@@ -30,8 +30,8 @@ export function count(about: string, fallback: number, multipleOf = 1): Option<n
   return { about, fallback, expected, parse: (text) => positive(text, (value) => value % multipleOf === 0) };
 }
 
-export function counts(about: string, fallback: readonly number[]): Option<readonly number[]> {
-  return list(count(about, 1), fallback);
+export function counts(about: string, fallback: readonly number[], multipleOf = 1): Option<readonly number[]> {
+  return list(count(about, 1, multipleOf), fallback);
 }
 
 export function seconds(about: string, fallback: number): Option<number> {

@@ -1,13 +1,16 @@
 /** What the service needs from a store, and the data that it keeps there. */
-import type { Side } from '../postgres/sides.js';
+import { nowMs } from '../harness/instance.js';
+import type { StoreName } from './stores.js';
 
 export const AGGREGATE_EVENTS = 20;
 export const BATCH_EVENTS = 500;
-/** The number of projections in the `application` load, and also of consumer groups. */
+/** The usual number of projections in the `application` load, and also of consumer groups. */
 export const SUBSCRIPTIONS = 5;
+/** Flotilla's default, which the other stores' workers get too. */
+export const WORKER_CONCURRENCY = 16;
 
 export interface Address {
-  readonly side: Side;
+  readonly store: StoreName;
   /** The servers to connect to, as `host:port`. */
   readonly hosts: readonly string[];
   readonly checkout: string;
@@ -27,7 +30,9 @@ export interface Job extends Deposit {
 }
 
 /** One process's connection to a store. It lasts until the process exits. */
-export interface Backend {
+export interface Backend extends Accounts, JobQueue, Subscriptions {}
+
+export interface Accounts {
   createSchema?(): Promise<void>;
   /** Appends one event to each account, without a condition. `version` is its zero-based position there. */
   fill(accounts: readonly string[], version: number): Promise<unknown>;
@@ -37,14 +42,19 @@ export interface Backend {
   load(account: string): Promise<number>;
   /** Loads an account and appends one event, retrying if the account has changed in between. */
   command(account: string): Promise<unknown>;
-  enqueue(job: Job): Promise<unknown>;
-  startWorker(handler: (job: Job) => void): Promise<void>;
-  /** Starts a projection and a consumer group. Both call `handler` for each later event of any account. */
-  subscribe(name: string, handler: (deposit: Deposit) => void): Promise<void>;
 }
 
-/** Unlike `performance.now`, this clock has the same origin in every process. */
-export const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
+export interface JobQueue {
+  enqueue(job: Job): Promise<unknown>;
+  startWorker(handler: (job: Job) => void): Promise<void>;
+}
+
+export interface Subscriptions {
+  /** Starts a projection and a consumer group. Both call `handler` for each later event of any account. */
+  subscribe(name: string, handler: (deposit: Deposit) => void): Promise<void>;
+  /** Pauses or resumes consumers that poll, which would take CPU time from another store's measurement. */
+  setPolling?(isOn: boolean): void;
+}
 
 export const token = (): string => Math.random().toString(36).slice(2, 12).padEnd(10, '0');
 

@@ -1,53 +1,77 @@
 /**
- * Compares Flotilla with PostgreSQL as the store of a deployed service: four processes, each with its own client, get
+ * Compares Flotilla with its peers as the store of a deployed service: four processes, each with its own client, get
  * requests at random times. Unlike the requests of one busy client, these rarely share a message or an fsync.
- *
- * The loads are:
- * - load: reads an aggregate of about 20 events
- * - command: loads one and appends to it conditionally
- * - recommended: a typed command with a tag and an idempotency key, over TLS
- * - job: enqueues a job; its latency ends when a handler starts
- * - application: commands, while five projections and five consumer groups handle every event
- *
- * It prints one JSON line per measurement, and a table after each part.
  */
-import { SECOND_PORT_OFFSET, startCluster } from '../harness/cluster.js';
+import { startCluster } from '../harness/cluster.js';
 import { scratchKey } from '../harness/cluster-key.js';
+import { disposingAll } from '../harness/disposal.js';
 import { median, print, quantile, rounded } from '../harness/figures.js';
-import { times } from '../harness/load.js';
-import {
-  choice,
-  choices,
-  count,
-  counts,
-  defineBenchmark,
-  type Settings,
-  seconds,
-  UsageError,
-} from '../harness/options.js';
-import { type Figures, postgresBin, printRatios, type Round, SIDES, type Side } from '../postgres/sides.js';
+import { takeTurns } from '../harness/load.js';
+import { choices, count, counts, defineBenchmark, type Settings, seconds, UsageError } from '../harness/options.js';
+import type { Figures } from '../postgres/sides.js';
+import { SUBSCRIPTIONS } from './backend.js';
 import { COUNTED, Counter } from './counter.js';
-import { Deployment, LOADS, type Load, type Rate } from './deployment.js';
-import { type Servers, startFlotilla, startPostgres } from './servers.js';
+import { Deployment, type Rate } from './deployment.js';
+import { printRatios, type Round } from './ratios.js';
+import { prepareFor, type Servers, startServers } from './servers.js';
+import { LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.js';
 
 const OPTIONS = {
   parts: choices("the speed of the stores, and Flotilla's work per request", ['speed', 'counts']),
   loads: choices('what to measure', LOADS),
-  only: choice('measure one store', SIDES),
-  rounds: count('runs of the speed part on each store', 1),
+  only: choices('the stores to measure', STORE_NAMES),
+  consumers: counts('consumers in the application load; counts use the lowest', [2 * SUBSCRIPTIONS, 50], 2),
+  phases: choices('when to measure', ['cold', 'warm']),
+  rounds: count('warm measurements of each store', 3),
   rates: counts('requests per second, before an unpaced measurement; counts use the lowest', [20, 100]),
   aggregates: count('aggregates of 20 events in the log', 10_000),
   seconds: seconds('the duration of a measurement; counts take twice as long', 5),
   warmUp: seconds('seconds of full load before the cold measurements and the counts', 8),
-  warmAfter: seconds('total seconds of full load before the warm measurements', 45),
+  warmAfter: seconds("total seconds of full load before Flotilla's warm measurements", 45),
+  peersWarmAfter: seconds('the same for each other store', 45),
   pause: seconds("seconds for Flotilla's index to merge after the import", 15),
 };
 type ServiceSettings = Settings<typeof OPTIONS>;
 
+const NOTES = `Loads:
+  load         reads an aggregate of about 20 events
+  command      loads one and appends to it conditionally
+  recommended  a typed command with a tag and an idempotency key, over TLS
+  job          enqueues a job; its latency ends when a handler starts
+  application  commands, while every consumer handles every event; half are projections, half consumer groups
+
+Stores, each with fsync on two of three replicas:
+  flotilla     every load
+  postgres     a table whose consumers poll every 50 ms; every load except job
+  graphile     the same table, with Graphile Worker for jobs and consumer groups; job and application
+  bullmq       BullMQ on Redis 7.2 or later; job
+
+Setup for the other stores (their npm packages are installed in bench/peers on first use):
+  micromamba create -y -p /tmp/peers -c conda-forge postgresql=18 redis-server
+  export POSTGRES_BIN=/tmp/peers/bin REDIS_BIN=/tmp/peers/bin
+
+Steps of the speed part, for each load and number of consumers:
+  1. Start new servers for each store, import the aggregates, and start four processes with a client each.
+  2. Cold: run each store at full load for --warm-up seconds, and measure it once.
+  3. Warm: continue the full load up to --warm-after seconds, then let the stores take turns for --rounds rounds.
+  A turn measures each of --rates with random arrivals, then full load with two requests in flight per process.
+  Each measurement ends when its jobs and events have been handled, and prints one JSON line.
+  The final table has the medians, and Flotilla's ratio to each peer.
+
+Steps of the counts part:
+  1. Start a Flotilla cluster and four processes that count their messages.
+  2. Warm up each load, run it at the lowest rate, and print its work per request.`;
+
+/** A load, and its number of consumers if it has any. */
 interface Trial {
-  readonly round: number;
-  readonly store: Side;
   readonly load: Load;
+  readonly consumers?: number;
+}
+
+interface Contender {
+  readonly store: StoreName;
+  readonly servers: Servers;
+  readonly service: Deployment;
 }
 
 interface Speed extends Readonly<Record<'perSecond' | 'p50Ms' | 'p99Ms' | 'serverCpuUs' | 'clientCpuUs', number>> {
@@ -55,13 +79,18 @@ interface Speed extends Readonly<Record<'perSecond' | 'p50Ms' | 'p99Ms' | 'serve
   readonly handledP99Ms?: number;
 }
 
-export const benchmark = defineBenchmark('A service of four processes, on Flotilla and on PostgreSQL', OPTIONS, run);
+export const benchmark = defineBenchmark(
+  'A service of four processes, on Flotilla, PostgreSQL, Graphile Worker and BullMQ',
+  OPTIONS,
+  run,
+  NOTES,
+);
 
 async function run(given: ServiceSettings): Promise<void> {
   const settings = { ...given, loads: LOADS.filter((load) => given.loads.includes(load)) };
   const { parts, only } = settings;
   // The counter reads metrics without TLS.
-  const counted = only === 'postgres' ? [] : settings.loads.filter((load) => load !== 'recommended');
+  const counted = only.includes('flotilla') ? settings.loads.filter((load) => load !== 'recommended') : [];
   if (counted.length === 0 && !parts.includes('speed'))
     throw new UsageError('--parts: only Flotilla has counts, and not for the load "recommended"');
   if (parts.includes('speed')) await compareSpeed(settings);
@@ -69,35 +98,68 @@ async function run(given: ServiceSettings): Promise<void> {
 }
 
 async function compareSpeed(settings: ServiceSettings): Promise<void> {
-  const sides = SIDES.filter((side) => side === (settings.only ?? side));
-  const bin = postgresBin(sides);
-  const rounds = times(settings.rounds, (): Round => ({ flotilla: {}, postgres: {} }));
-  for (const [at, round] of rounds.entries())
-    for (const load of settings.loads)
-      for (const store of sides)
-        Object.assign(round[store], await measure({ round: at + 1, store, load }, bin, settings));
+  const { only, loads } = settings;
+  const storesFor = (load: Load) => STORE_NAMES.filter((it) => only.includes(it) && STORES[it].loads.includes(load));
+  const trials = loads
+    .filter((load) => storesFor(load).length > 0)
+    .flatMap((load): Trial[] =>
+      load === 'application' ? settings.consumers.map((consumers) => ({ load, consumers })) : [{ load }],
+    );
+  if (trials.length === 0) throw new UsageError(`--only: none of these stores runs ${loads.join(' or ')}`);
+  await prepareFor([...new Set(loads.flatMap(storesFor))], settings.port);
+  const rounds: Round[] = [];
+  for (const trial of trials) rounds.push(...(await compare(trial, storesFor(trial.load), settings)));
   printRatios(rounds);
 }
 
 /** Starts new servers and instances, because an earlier load would have warmed them up. */
-async function measure(trial: Trial, bin: string, settings: ServiceSettings): Promise<Figures> {
-  const { store: side, load } = trial;
-  const { checkout, port, rates } = settings;
+async function compare(trial: Trial, stores: readonly StoreName[], settings: ServiceSettings): Promise<Round[]> {
+  const { load, consumers = 0 } = trial;
   const isTyped = load === 'recommended';
   const key = isTyped ? scratchKey() : undefined;
-  await using servers =
-    side === 'flotilla' ? await startFlotilla(settings, key) : startPostgres(bin, port + SECOND_PORT_OFFSET, key);
-  const { hosts, credentials } = servers;
-  await using service = await Deployment.start({ side, checkout, hosts, credentials }, { ...settings, isTyped });
-  await service.prepare(load, settings.warmUp);
+  const running: AsyncDisposable[] = [];
+  await using _running = disposingAll(running);
+  const started: Omit<Contender, 'service'>[] = [];
+  for (const store of stores) {
+    const servers = await startServers(store, settings, key);
+    running.push(servers);
+    started.push({ store, servers });
+  }
+  const contenders = await Promise.all(
+    started.map(async ({ store, servers }): Promise<Contender> => {
+      const address = { store, checkout: settings.checkout, hosts: servers.hosts, credentials: servers.credentials };
+      const service = await Deployment.start(address, { ...settings, isTyped });
+      running.push(service);
+      await service.prepare(load, consumers);
+      return { store, servers, service };
+    }),
+  );
+  const rounds: Round[] = [];
+  for (const phase of (['cold', 'warm'] as const).filter((each) => settings.phases.includes(each))) {
+    const warmAfter = (store: StoreName) => (store === 'flotilla' ? settings.warmAfter : settings.peersWarmAfter);
+    for (const { store, service } of contenders)
+      await service.warmUpTo(load, phase === 'cold' ? settings.warmUp : warmAfter(store));
+    const results = await takeTurns(contenders, phase === 'cold' ? 1 : settings.rounds, async (contender, at) => [
+      contender.store,
+      await takeTurn(contender, { ...trial, phase, round: at + 1 }, settings),
+    ]);
+    rounds.push(...results.map((entries): Round => Object.fromEntries(entries)));
+  }
+  return rounds;
+}
+
+async function takeTurn(
+  { store, servers, service }: Contender,
+  turn: Trial & { readonly phase: string; readonly round: number },
+  settings: ServiceSettings,
+): Promise<Figures> {
+  const { phase, load, consumers } = turn;
+  const name = consumers === undefined ? `${phase} ${load}` : `${phase} ${load} with ${consumers} consumers`;
   const figures: Figures = {};
-  for (const phase of ['cold', 'warm']) {
-    if (phase === 'warm') await service.warmUpTo(load, settings.warmAfter);
-    for (const rate of [...rates, 'unpaced'] as const) {
-      const speed = await speedOf(servers, service, [load, rate, settings.seconds]);
-      print({ ...trial, phase, rate, ...speed });
-      Object.assign(figures, figuresOf(`${phase} ${load}`, rate, speed));
-    }
+  for (const rate of [...settings.rates, 'unpaced'] as const) {
+    const speed = await speedOf(servers, service, [load, rate, settings.seconds]);
+    print({ store, ...turn, rate, ...speed });
+    Object.assign(figures, figuresOf(name, rate, speed));
   }
   return figures;
 }
@@ -105,13 +167,15 @@ async function measure(trial: Trial, bin: string, settings: ServiceSettings): Pr
 async function speedOf(servers: Servers, service: Deployment, work: Parameters<Deployment['drive']>): Promise<Speed> {
   const [serversUs, serviceUs] = [servers.cpuTimeUs(), service.cpuTimeUs()];
   const { requests, elapsedMs, latenciesMs, delaysMs } = await service.drive(...work);
+  // A job's latency ends when its handler starts.
+  const handledMs = work[0] === 'job' ? latenciesMs : delaysMs;
   return {
     perSecond: (1000 * requests) / elapsedMs,
     serverCpuUs: (servers.cpuTimeUs() - serversUs) / requests,
     clientCpuUs: (service.cpuTimeUs() - serviceUs) / requests,
     p50Ms: median(latenciesMs),
     p99Ms: quantile(latenciesMs, 0.99),
-    ...(delaysMs.length > 0 && { handledP50Ms: median(delaysMs), handledP99Ms: quantile(delaysMs, 0.99) }),
+    ...(handledMs.length > 0 && { handledP50Ms: median(handledMs), handledP99Ms: quantile(handledMs, 0.99) }),
   };
 }
 
@@ -120,6 +184,7 @@ function figuresOf(load: string, rate: Rate, speed: Speed): Figures {
   if (rate === 'unpaced')
     return {
       [`${load}: requests/s`]: speed.perSecond,
+      ...(speed.handledP50Ms !== undefined && { [`${load} at full load: time to a handler ms`]: speed.handledP50Ms }),
       [`${load}: servers' CPU µs`]: speed.serverCpuUs,
       [`${load}: clients' CPU µs`]: speed.clientCpuUs,
     };
@@ -136,13 +201,14 @@ async function countWork(settings: ServiceSettings): Promise<void> {
   using counter = new Counter();
   await using cluster = await startCluster({ checkout, port, env: counter.env });
   await using service = await Deployment.start(
-    { side: 'flotilla', checkout, hosts: cluster.hosts },
+    { store: 'flotilla', checkout, hosts: cluster.hosts },
     settings,
     counter.env,
   );
   const lines: string[] = [];
   for (const load of loads) {
-    await service.prepare(load, settings.warmUp);
+    await service.prepare(load, Math.min(...settings.consumers));
+    await service.drive(load, 'unpaced', settings.warmUp);
     const before = await counter.read(cluster, service.instances);
     const { requests } = await service.drive(load, rate, 2 * settings.seconds);
     const after = await counter.read(cluster, service.instances);

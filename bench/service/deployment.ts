@@ -1,21 +1,16 @@
-import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuTimeUs } from '../harness/cpu-time.js';
 import { sum } from '../harness/figures.js';
+import { collect, INSTANCES, Instance } from '../harness/instance.js';
 import { times } from '../harness/load.js';
 import { cycle } from '../harness/payloads.js';
-import { type Address, SUBSCRIPTIONS } from './backend.js';
-import { Instance } from './instance.js';
+import type { Address } from './backend.js';
+import type { InstanceOptions, Steps } from './instance-main.js';
+import type { Load } from './stores.js';
 
-/** Loads that share a deployment run in this order, because workers and projections keep running after their load. */
-export const LOADS = ['load', 'command', 'recommended', 'job', 'application'] as const;
-export type Load = (typeof LOADS)[number];
 /** Requests per second over all instances, or two requests in flight in each. */
 export type Rate = number | 'unpaced';
 
-const INSTANCES = 4;
-const DRAIN_TIMEOUT_MS = 120_000;
-const DRAIN_POLL_MS = 50;
+const PROGRAM = new URL('./instance-main.ts', import.meta.url);
 /** Limits the backlog of handlers that are slower than the requests. */
 const WARM_UP_SLICE_SECONDS = 5;
 
@@ -36,10 +31,11 @@ interface Samples {
 
 /** The instances of the service, each with its own client of one store. */
 export class Deployment implements AsyncDisposable {
-  readonly instances: readonly Instance[];
+  readonly instances: readonly Instance<Steps>[];
+  private consumers = 0;
   private unpacedMs = 0;
 
-  private constructor(instances: readonly Instance[]) {
+  private constructor(instances: readonly Instance<Steps>[]) {
     this.instances = instances;
   }
 
@@ -49,21 +45,24 @@ export class Deployment implements AsyncDisposable {
     { aggregates, pause, isTyped = false }: Contents,
     env = process.env,
   ): Promise<Deployment> {
-    const start = () => Instance.start({ address, aggregates, isTyped }, env);
-    // A separate process imports, so that no instance starts with optimized code.
-    await using importer = await start();
-    await importer.ask('fill', pause);
+    const options: InstanceOptions = { address, aggregates, isTyped };
+    const start = () => Instance.start<Steps>(PROGRAM, options, env);
+    if (address.store !== 'bullmq') {
+      // A separate process imports, so that no instance starts with optimized code.
+      await using importer = await start();
+      await importer.ask('fill', pause);
+    }
     return new Deployment(await Promise.all(times(INSTANCES, start)));
   }
 
-  /** Starts the handlers that a load needs, and warms it up. */
-  async prepare(load: Load, warmUpSeconds: number): Promise<void> {
+  /** Starts the handlers that a load needs. Only `application` has consumers, of which half are projections. */
+  async prepare(load: Load, consumers: number): Promise<void> {
     if (load === 'job') await this.onEach((instance) => instance.ask('startWorker'));
-    if (load === 'application') {
-      const nextInstance = cycle(this.instances);
-      for (let at = 0; at < SUBSCRIPTIONS; at++) await nextInstance().ask('subscribe', `view${at}`);
-    }
-    await this.drive(load, 'unpaced', warmUpSeconds);
+    if (load !== 'application') return;
+    const nextInstance = cycle(this.instances);
+    for (; this.consumers < consumers; this.consumers += 2)
+      await nextInstance().ask('subscribe', `view${this.consumers}`);
+    await this.setPolling(false);
   }
 
   /** Continues until the deployment has been under full load for `totalSeconds`, including earlier measurements. */
@@ -75,15 +74,17 @@ export class Deployment implements AsyncDisposable {
   /** Sends requests for `seconds`, then waits until all of their jobs and events are handled. */
   async drive(load: Load, rate: Rate, seconds: number): Promise<Samples> {
     const request = load === 'application' || load === 'recommended' ? 'command' : load;
-    const send = (instance: Instance): Promise<number> =>
+    const send = (instance: Instance<Steps>): Promise<number> =>
       rate === 'unpaced'
         ? instance.ask('sendUnpaced', request, seconds)
         : instance.ask('sendAtRate', request, seconds, rate / INSTANCES);
+    await this.setPolling(true);
     const startMs = performance.now();
     const requests = sum(await this.onEach(send));
     const latenciesMs = await this.collect('latencies', requests);
-    const delaysMs = load === 'application' ? await this.collect('delays', 2 * SUBSCRIPTIONS * requests) : [];
+    const delaysMs = await this.collect('delays', this.consumers * requests);
     const elapsedMs = performance.now() - startMs;
+    await this.setPolling(false);
     if (rate === 'unpaced') this.unpacedMs += elapsedMs;
     return { requests, elapsedMs, latenciesMs, delaysMs };
   }
@@ -96,18 +97,15 @@ export class Deployment implements AsyncDisposable {
     await this.onEach((instance) => instance[Symbol.asyncDispose]());
   }
 
-  private async collect(kind: 'latencies' | 'delays', expected: number): Promise<number[]> {
-    const timeout = AbortSignal.timeout(DRAIN_TIMEOUT_MS);
-    let samples: number[] = [];
-    for (;;) {
-      samples = samples.concat(...(await this.onEach((instance) => instance.ask('take', kind))));
-      if (samples.length >= expected) return samples;
-      assert.ok(!timeout.aborted, `${expected - samples.length} of ${expected} deliveries did not reach a handler`);
-      await sleep(DRAIN_POLL_MS);
-    }
+  private collect(kind: 'latencies' | 'delays', expected: number): Promise<number[]> {
+    return collect(expected, () => this.onEach((instance) => instance.ask('take', kind)));
   }
 
-  private onEach<Result>(run: (instance: Instance) => Promise<Result>): Promise<Result[]> {
+  private async setPolling(isOn: boolean): Promise<void> {
+    await this.onEach((instance) => instance.ask('setPolling', isOn));
+  }
+
+  private onEach<Result>(run: (instance: Instance<Steps>) => Promise<Result>): Promise<Result[]> {
     return Promise.all(this.instances.map(run));
   }
 }

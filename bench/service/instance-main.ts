@@ -1,8 +1,9 @@
 /** The program of one instance of the service. It runs the steps that `Instance` asks for. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { IN_FLIGHT, nowMs, serve } from '../harness/instance.js';
 import { afterSeconds, randomGapMs, repeat, times } from '../harness/load.js';
-import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, deposit, nowMs } from './backend.js';
+import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, type Backend, deposit } from './backend.js';
 
 export interface InstanceOptions {
   readonly address: Address;
@@ -14,17 +15,19 @@ export interface InstanceOptions {
 export type Steps = typeof steps;
 type RequestName = keyof typeof requests;
 
-const IN_FLIGHT = 2;
 /** A timer can be this late in an idle process, which is not the store's fault. */
 const TIMER_SLACK_MS = 2;
 
-// tsx turns source maps on, which makes stack traces slower than in an application.
-process.setSourceMapsEnabled(false);
-process.on('disconnect', () => process.exit());
+const DRIVERS = {
+  flotilla: () => import('./flotilla-backend.js'),
+  postgres: () => import('./postgres-backend.js'),
+  graphile: () => import('./graphile-backend.js'),
+  bullmq: () => import('./bullmq-backend.js'),
+};
 
 const { address, aggregates, isTyped }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
-const driver = address.side === 'flotilla' ? import('./flotilla-backend.js') : import('./postgres-backend.js');
-const backend = (await driver).connect(address, isTyped);
+// A store is only asked for the loads that `STORES` lists for it.
+const backend = (await DRIVERS[address.store]()).connect(address, isTyped) as Backend;
 /** The latencies of requests, and the delays from the creation of an event to each of its handlers. */
 const samplesMs: Record<'latencies' | 'delays', number[]> = { latencies: [], delays: [] };
 
@@ -57,6 +60,8 @@ const steps = {
 
   subscribe: (name: string) => backend.subscribe(name, ({ at }) => void samplesMs.delays.push(nowMs() - at)),
 
+  setPolling: (isOn: boolean) => backend.setPolling?.(isOn),
+
   /** Sends requests at random times, without waiting for earlier ones. Resolves with their number. */
   async sendAtRate(request: RequestName, seconds: number, perSecond: number): Promise<number> {
     const sent: Promise<unknown>[] = [];
@@ -77,7 +82,4 @@ const steps = {
   take: (kind: keyof typeof samplesMs): number[] => samplesMs[kind].splice(0),
 };
 
-process.on('message', async ({ step, args }: { step: keyof Steps; args: unknown[] }) => {
-  process.send?.({ result: await Reflect.apply(steps[step], steps, args) });
-});
-process.send?.({});
+serve(steps);

@@ -1,16 +1,37 @@
-/** Starts three replicas of either store. With a key, both clients and replication use TLS. */
+/** Starts three replicas of a store. With a key, both clients and replication use TLS. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterOptions, startCluster } from '../harness/cluster.js';
+import { type ClusterOptions, requireFree, startCluster } from '../harness/cluster.js';
 import type { ScratchKey } from '../harness/cluster-key.js';
 import { print } from '../harness/figures.js';
+import { UsageError } from '../harness/options.js';
+import { installPeers } from '../peers/packages.js';
 import { PostgresCluster } from '../postgres/postgres-cluster.js';
+import { postgresBin } from '../postgres/sides.js';
 import type { Address } from './backend.js';
+import { RedisCluster } from './redis-cluster.js';
+import { STORES, type StoreName } from './stores.js';
 
 export interface Servers extends AsyncDisposable, Pick<Address, 'hosts' | 'credentials'> {
   cpuTimeUs(): number;
 }
 
-export async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Servers> {
+/** Checks ports and programs and installs packages, so that a long run does not fail halfway for lack of one. */
+export async function prepareFor(stores: readonly StoreName[], port: number): Promise<void> {
+  for (const store of stores) for (const at of [0, 1, 2]) await requireFree(port + STORES[store].portOffset + at);
+  if (stores.includes('postgres') || stores.includes('graphile')) postgresBin(['postgres']);
+  if (stores.includes('bullmq')) redisBin();
+  if (stores.includes('graphile') || stores.includes('bullmq')) installPeers();
+}
+
+export async function startServers(store: StoreName, options: ClusterOptions, key?: ScratchKey): Promise<Servers> {
+  if (store === 'flotilla') return await startFlotilla(options, key);
+  const port = options.port + STORES[store].portOffset;
+  return store === 'bullmq' ? await startRedis(port) : startPostgres(port, key);
+}
+
+async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Servers> {
   if (key === undefined) return await startCluster(options);
   const cluster = await startCluster({ ...options, key });
   await using admin = cluster.connect({ identity: key.identity });
@@ -20,8 +41,8 @@ export async function startFlotilla(options: ClusterOptions, key: ScratchKey | u
   return { ...cluster, credentials: { ca: key.ca, apiKey: secret } };
 }
 
-export function startPostgres(bin: string, port: number, key: ScratchKey | undefined): Servers {
-  const cluster = new PostgresCluster(bin, port);
+function startPostgres(port: number, key: ScratchKey | undefined): Servers {
+  const cluster = new PostgresCluster(postgresBin(['postgres']), port);
   cluster.create(key);
   print({ version: cluster.version });
   return {
@@ -30,4 +51,24 @@ export function startPostgres(bin: string, port: number, key: ScratchKey | undef
     cpuTimeUs: () => cluster.cpuTimeUs(),
     [Symbol.asyncDispose]: async () => cluster.remove(),
   };
+}
+
+async function startRedis(port: number): Promise<Servers> {
+  const cluster = new RedisCluster(redisBin(), port);
+  await cluster.ready();
+  print({ version: cluster.version });
+  return {
+    hosts: [`127.0.0.1:${port}`],
+    cpuTimeUs: () => cluster.cpuTimeUs(),
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
+  };
+}
+
+function redisBin(): string {
+  const bin = process.env['REDIS_BIN'] ?? '';
+  if (!['redis-server', 'redis-cli'].every((program) => existsSync(join(bin, program))))
+    throw new UsageError(
+      'REDIS_BIN: set it to the directory of redis-server and redis-cli, or omit bullmq from --only',
+    );
+  return bin;
 }

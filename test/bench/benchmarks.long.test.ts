@@ -1,7 +1,17 @@
 /** Runs every benchmark at a tiny size. It checks what was measured, never how fast. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
@@ -75,6 +85,15 @@ function recordingCheckout(): { checkout: string; uses: () => string } {
   return { checkout, uses: () => read(checkout, 'uses').trim() };
 }
 
+/** BullMQ's durability needs Redis 7.2, which is newer than Debian 12's. */
+function redisFolder(): string {
+  const prefix = join(ROOT, '.setup/redis');
+  const bin = process.env['REDIS_BIN'];
+  if (bin === undefined && !existsSync(join(prefix, 'bin/redis-server')))
+    execFileSync('micromamba', ['create', '--yes', '--prefix', prefix, '--channel', 'conda-forge', 'redis-server=8']);
+  return bin ?? join(prefix, 'bin');
+}
+
 const CHECKS: Record<string, () => Promise<void>> = {
   async throughput() {
     const { checkout, uses } = recordingCheckout();
@@ -99,22 +118,30 @@ const CHECKS: Record<string, () => Promise<void>> = {
   },
 
   async service() {
+    // The registry may need the extra certificates that `start` removes.
+    execFileSync(process.execPath, [join(ROOT, 'bench/peers/install.mjs')]);
     const { checkout, uses } = recordingCheckout();
-    const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --warm-up 0.1 --warm-after 0.6 --pause 0.05';
-    const output = await outputOf(`service ${sizes} --checkout ${checkout}`, { POSTGRES_BIN: programFolder() });
+    const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --consumers 10 --rounds 1 --pause 0.05';
+    const line = `service ${sizes} --warm-up 0.1 --warm-after 0.6 --peers-warm-after 0.1 --checkout ${checkout}`;
+    const output = await outputOf(line, { POSTGRES_BIN: programFolder(), REDIS_BIN: redisFolder() });
     const rows = rowsIn(output);
-    const trials = ['load', 'command', 'recommended', 'job', 'application'].flatMap((load) => [
-      `flotilla ${load}`,
-      `postgres ${load}`,
-    ]);
+    const peers = {
+      load: ['postgres'],
+      command: ['postgres'],
+      recommended: ['postgres'],
+      job: ['graphile', 'bullmq'],
+      application: ['postgres', 'graphile'],
+    };
     assert.deepEqual(
-      rows.flatMap(({ store, load, phase, rate }) => (store === undefined ? [] : `${store} ${load} ${phase} ${rate}`)),
-      trials.flatMap((trial) =>
-        ['cold 20', 'cold unpaced', 'warm 20', 'warm unpaced'].map((each) => `${trial} ${each}`),
-      ),
+      rows.flatMap(({ store, load, phase, rate }) => (store === undefined ? [] : `${load} ${phase} ${store} ${rate}`)),
+      Object.entries(peers)
+        .flatMap(([load, stores]) =>
+          ['cold', 'warm'].flatMap((phase) => ['flotilla', ...stores].map((store) => `${load} ${phase} ${store}`)),
+        )
+        .flatMap((turn) => [`${turn} 20`, `${turn} unpaced`]),
     );
     assert.deepEqual(column(rows, 'counted'), ['load', 'command', 'job', 'application']);
-    assertFigures(rows, { perSecond: 40, p50Ms: 40, p99Ms: 40, handledP50Ms: 8, handledP99Ms: 8, messages: 4 });
+    assertFigures(rows, { perSecond: 48, p50Ms: 48, p99Ms: 48, handledP50Ms: 24, handledP99Ms: 24, messages: 4 });
     const writes = rows.filter(({ counted }) => counted !== 'load');
     assertFigures(writes, { entries: 3, syncs: 3 });
     const unpaced = rows.filter(({ rate }) => rate === 'unpaced');
@@ -123,15 +150,26 @@ const CHECKS: Record<string, () => Promise<void>> = {
         unpaced.filter((row) => Number(row[name]) > 0),
         'store',
       );
-      assert.deepEqual([...new Set(stores)], ['flotilla', 'postgres'], name);
+      assert.deepEqual([...new Set(stores)].sort(), ['bullmq', 'flotilla', 'graphile', 'postgres'], name);
     }
     const [ours, theirs] = column(
       unpaced.filter(({ load, phase }) => load === 'job' && phase === 'warm'),
       'perSecond',
     );
-    const ratio = /^\| warm job: requests\/s .* (\S+) \|$/m.exec(output)?.[1];
+    const ratio = /^\| warm job: requests\/s \| Graphile Worker .* (\S+) \| \S+ \|$/m.exec(output)?.[1];
     assert.ok(Math.abs(Number(ours) / Number(theirs) / Number(ratio) - 1) < 0.02, output);
+    for (const rate of ['20/s', 'full load'])
+      assert.ok(
+        output.includes(`| warm application with 10 consumers at ${rate}: time to a handler ms | PostgreSQL |`),
+      );
     assert.match(uses(), /^client(( server){3}( bundle){5}){6}$/);
+  },
+
+  async consumers() {
+    const rows = await rowsOf('consumers --rounds 2 --seconds 0.1 --warm-up 0.1 --pause 0.01');
+    assert.deepEqual(column(rows, 'shape'), ['none', '10-get-all', '100-get-one-kind', '100-get-nothing']);
+    assertFigures(rows, { ratio: 4, ratios: 8, perSecond: 4, handledP50Ms: 2 });
+    assert.equal(column(rows, 'ratio')[0], 1);
   },
 
   async history() {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { median, quantile, quartiles } from '../../bench/harness/figures.js';
-import { afterCalls, alternate, repeat } from '../../bench/harness/load.js';
+import { afterCalls, alternate, repeat, takeTurns } from '../../bench/harness/load.js';
 import { choices, count, counts, defineBenchmark, seconds, UsageError } from '../../bench/harness/options.js';
+import { printRatios } from '../../bench/service/ratios.js';
 
 const OPTIONS = {
   events: count('', 1000, 500),
@@ -42,6 +43,29 @@ test('alternating swaps the order of the calls, but not of their results', async
   let calls = 0;
   const results = await alternate(['a', 'b'], 3, async (side) => `${side}${calls++}`);
   assert.equal(results.join(' '), 'a0,b1 a3,b2 a4,b5');
+});
+
+test('more than two sides take turns in reverse order every other round', async () => {
+  let calls = 0;
+  const results = await takeTurns(['a', 'b', 'c'], 3, async (side) => `${side}${calls++}`);
+  assert.equal(results.join(' '), 'a0,b1,c2 a5,b4,c3 a6,b7,c8');
+});
+
+test("the service's table has the median of the rounds' ratios for each peer that has the figure", (context) => {
+  const log = context.mock.method(console, 'log', () => undefined);
+  printRatios([
+    { flotilla: { jobs: 10 }, graphile: { jobs: 1 }, bullmq: { jobs: 5 } },
+    { flotilla: { jobs: 20 }, graphile: { jobs: 2 }, bullmq: { jobs: 40 } },
+    { flotilla: { jobs: 60 }, graphile: { jobs: 6 }, bullmq: { jobs: 20 } },
+    { flotilla: { loads: 7 } },
+    { postgres: { commands: 8 } },
+  ]);
+  assert.deepEqual(log.mock.calls.map((call) => call.arguments[0]).slice(1), [
+    '| jobs | Graphile Worker | 20 | 2 | 10 | 10 10 10 |',
+    '| jobs | BullMQ | 20 | 20 | 2 | 2 0.5 3 |',
+    '| loads | | 7 | | | |',
+    '| commands | PostgreSQL |  | 8 |  |  |',
+  ]);
 });
 
 test('a load counts the calls that were in flight at its end', async () => {

@@ -1,0 +1,63 @@
+/** The program of one instance of the application. It has one client per stream. */
+import { randomUUID } from 'node:crypto';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type { Event, FlotillaClient } from '../../src/client/index.js';
+import { IN_FLIGHT, INSTANCES, nowMs, serve } from '../harness/instance.js';
+import { afterSeconds, repeat, times } from '../harness/load.js';
+import { cycle } from '../harness/payloads.js';
+import { KINDS, SHAPES, type ShapeName } from './shapes.js';
+
+export interface InstanceOptions {
+  readonly checkout: string;
+  readonly hosts: readonly string[];
+}
+
+export type Steps = typeof steps;
+
+const { checkout, hosts }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
+const require = createRequire(import.meta.url);
+const built: { FlotillaClient: typeof FlotillaClient } = require(join(checkout, 'dist/client.cjs'));
+const clients: Partial<Record<ShapeName, FlotillaClient>> = {};
+const nextKind = cycle(times(KINDS, (at) => `kind${at}`));
+/** From the creation of an event to each of its handlers. */
+const delaysMs: number[] = [];
+
+const handle = (event: Event): void => void delaysMs.push(nowMs() - (event.json() as { at: number }).at);
+
+function clientOf(stream: ShapeName): FlotillaClient {
+  clients[stream] ??= new built.FlotillaClient({ hosts, stream });
+  return clients[stream];
+}
+
+function placeOrder(client: FlotillaClient): Promise<unknown> {
+  const order = `/orders/${randomUUID()}`;
+  const namespace = `${order}/${nextKind()}`;
+  return client.aggregate(order, 0, (events) => events + 1).change(() => [{ namespace, data: { at: nowMs() } }]);
+}
+
+const steps = {
+  /** Starts the share of the consumers that belongs to the instance with this number. */
+  async subscribe(shape: ShapeName, instance: number): Promise<void> {
+    const client = clientOf(shape);
+    const { projections, groups, globOf } = SHAPES[shape];
+    for (let at = instance; at < projections; at += INSTANCES) {
+      const projection = client.projection(`view${at}`, { glob: globOf(at) });
+      await new Promise((onActive) => void projection.run((events) => events.forEach(handle), { onActive }));
+    }
+    for (let at = instance; at < groups; at += INSTANCES) {
+      const group = client.group(`worker${at}`, { glob: globOf(at) });
+      await group.create();
+      void group.run(({ event }) => handle(event));
+    }
+  },
+
+  /** Resolves with the number of commands. */
+  async send(shape: ShapeName, seconds: number): Promise<number> {
+    return (await repeat(() => placeOrder(clientOf(shape)), IN_FLIGHT, afterSeconds(seconds))).completed;
+  },
+
+  take: (): number[] => delaysMs.splice(0),
+};
+
+serve(steps);
