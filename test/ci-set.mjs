@@ -10,6 +10,8 @@ export const ALWAYS = [
   'test/sim/',
   'test/storage/',
   'test/stream/',
+  // Progress under faults.
+  'test/progress/',
   // Recovery and erasure.
   'test/cluster/operations/restore-drills.',
   'test/cluster/operations/total-loss.',

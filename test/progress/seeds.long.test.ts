@@ -6,11 +6,11 @@ import { compiledPath } from '../compile.mjs';
 import { scaled } from '../support/scale.js';
 
 const MAIN = compiledPath('scripts/faults/progress/main.ts');
-const COUNT = 15;
-const KINDS = 'kill wipe lost-index slow-disk silent-link lost-replies power-failure wrong-clock full-disk'.split(' ');
+/** Each run uses every kind of fault at least three times. */
+const COUNT = 50;
 
-for (let seed = 3; seed <= scaled(3, 20); seed++) {
-  const args = ['--seed', String(seed), '--count', String(COUNT), '--faults', ...KINDS];
+for (let seed = 1; seed <= scaled(6, 40); seed++) {
+  const args = ['--seed', String(seed), '--count', String(COUNT)];
   test(`every load progresses: npm run faults -- progress ${args.join(' ')}`, async ({ signal }) => {
     const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...args], { signal });
     assert.match(stdout, /"result":"every load progressed"/);
