@@ -34,6 +34,7 @@ export class TableReader implements RowReader {
   private readonly literals: SqlLiterals;
   private readonly rows: CsvRows;
   private quotesAll: boolean | undefined;
+  private isFirstRow = true;
 
   constructor(header: Header, backslashes: Backslashes, options: ReadOptions, omissions: Omissions) {
     this.header = header;
@@ -61,6 +62,8 @@ export class TableReader implements RowReader {
     if (this.isDecoration(row, written)) return void this.omissions.count('otherLines');
     const cells = this.withNulls(row, written);
     if (cells.every(isBlank)) return undefined;
+    if (this.isFirstRow && header.line === 0) this.warnOfHeader(written, row.line, line);
+    this.isFirstRow = false;
     if (cells.length !== header.columns.length) this.checkWidth(row, cells);
     readings.compare(row, cells);
     if (isTerminated && !text.endsWith('\r') && readings.mayDropReturn)
@@ -75,6 +78,18 @@ export class TableReader implements RowReader {
   end(): void {
     const row = this.rows.end();
     if (row !== undefined) this.checkedCells(row);
+  }
+
+  /** The row is still imported, because an import that an earlier release began must resume with the same digest. */
+  private warnOfHeader(cells: readonly Cell[], line: number, lastLine: number): void {
+    const plain = (names: readonly string[]): string =>
+      names
+        .join('\0')
+        .replace(/[\s_-]/g, '')
+        .toLowerCase();
+    if (plain(namesOf(cells)) !== plain(this.header.columns)) return;
+    const advice = `is imported as an event, but looks like a header; to skip it, add --from-line ${lastLine + 1}`;
+    this.omissions.warnOnce('header', `line ${line}: ${advice}`);
   }
 
   private checkedCells(row: Row): Cell[] {

@@ -6,7 +6,7 @@ import { Omissions } from '../../cli/import/omissions.js';
 import { timeOf } from '../../cli/import/times.js';
 import { TimeZone } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
-import { entriesOf } from '../support/import-files.js';
+import { entriesOf, outcomeOf } from '../support/import-files.js';
 
 async function eventsOf(...args: Parameters<typeof entriesOf>) {
   const events = [];
@@ -260,4 +260,20 @@ test('JSON lines with a null occurredAt and no timestamp are counted, even witho
     await eventsOf(lines, [], { isPlain }, omissions);
     assert.deepEqual(omissions.summary(), { emptyTimes: 1 });
   }
+});
+
+test('a first row that resembles --columns is imported with a warning', async () => {
+  const outcome = (content: string, options = {}) =>
+    outcomeOf(content, ['namespace=/{id}', 'data.note={note}'], { columns: ['id', 'note'], ...options });
+  for (const header of ['ID,Note', '" I D ", NOTE']) {
+    const { events, warnings } = await outcome(`${header}\n1,a\n`);
+    assert.equal(events.length, 2);
+    assert.match(warnings.join('\n'), /^line 1: .*header.*--from-line 2$/);
+  }
+  for (const { warnings } of [
+    await outcome('ID,Note\n1,a\n', { fromLine: 2 }),
+    await outcome('ID,a\n1,a\n'),
+    await outcome('1,a\nID,Note\n'),
+  ])
+    assert.deepEqual(warnings, []);
 });
