@@ -13,11 +13,11 @@ export const CONTENT_COLUMNS: readonly Column<EventRow>[] = [
     title: 'Data',
     class: 'fill',
     cell: ({ tags, preview }) => (
-      <span class="clip mono muted">
+      <span class="chips event-content">
         {tags?.map((tag) => (
           <TagLink key={tag} tag={tag} />
         ))}
-        {preview}
+        <span class="clip mono muted">{preview}</span>
       </span>
     ),
   },
