@@ -15,6 +15,7 @@ import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
+import { DefinitionWarnings } from './definition-warnings.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineAppender } from './line-appender.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
@@ -134,6 +135,7 @@ class ProduceRun {
   private readonly job: ProduceJob;
   private readonly output = new Output();
   private readonly lines: LineAppender<Receipt | undefined>;
+  private readonly definitions: DefinitionWarnings;
   private acknowledged = 0;
   /** The smallest number of nodes with subscribers that any non-durable batch reached. */
   private nodes = Number.POSITIVE_INFINITY;
@@ -145,6 +147,7 @@ class ProduceRun {
   constructor(client: FlotillaClient, job: ProduceJob) {
     this.client = client;
     this.job = job;
+    this.definitions = new DefinitionWarnings(client);
     this.lines = new LineAppender(
       (events) => this.send(events),
       (receipt, events) => this.print(receipt, events),
@@ -241,6 +244,7 @@ class ProduceRun {
     const lines = this.job.json ? events.map(jsonOf) : ids;
     if (lines.length > 0) await this.output.write(`${lines.join('\n')}\n`);
     await this.output.flush();
+    if (receipt !== undefined) await this.definitions.take(events);
   }
 
   private where(): string {

@@ -1,8 +1,9 @@
 import { crc32 } from 'node:zlib';
 import type { Command } from 'commander';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
-import { checkGroupName, checkNamespace, queryItemsFrom } from '../../src/event/index.js';
+import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
 import { compileFilter } from '../../src/wire/index.js';
+import { DefinitionWarnings } from '../events/definition-warnings.js';
 import { addFilterOptions, filterOf, warnOfTemplate } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
@@ -12,6 +13,7 @@ import type { ImportJob, ImportRun } from './import-run.js';
 import type { Entry, InputOptions } from './input.js';
 import { InputFile } from './input-file.js';
 import { addInputOptions, inputOptionsOf } from './input-flags.js';
+import { mapFlag } from './map-rules.js';
 import { NamedImport } from './named-import.js';
 import { Omissions } from './omissions.js';
 import { type Selection, selected } from './selection.js';
@@ -95,12 +97,18 @@ async function flagsOf(settings: Settings): Promise<ImportFlags> {
   };
 }
 
+const MAP_FLAGS: LabelSyntax = {
+  metadata: (key, value) => mapFlag(`metadata.${key}=${value}`),
+  tag: (name) => mapFlag(`tag=${name}:{COLUMN}`),
+};
+
 /** Connects an import to its file, the signals and the terminal. */
 class CommandJob implements ImportJob {
   private readonly flags: ImportFlags;
   private readonly file: InputFile;
   private readonly stop = new AbortController();
   private readonly receivers: ImportReceiver[] = [];
+  private definitions: DefinitionWarnings | undefined;
   readonly omissions = new Omissions(warn);
   readonly signal = this.stop.signal;
   readonly keepParents: boolean;
@@ -118,12 +126,13 @@ class CommandJob implements ImportJob {
   execute(client: FlotillaClient): Promise<number> {
     const { name, checksum, json } = this.flags;
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
+    this.definitions = new DefinitionWarnings(client, MAP_FLAGS);
     return this.report(
       name === undefined ? new UnnamedImport(client, this) : new NamedImport(client, this, name, checksum),
     );
   }
 
-  entries(storedLine?: number): AsyncIterable<Entry[]> {
+  async *entries(storedLine?: number): AsyncIterable<Entry[]> {
     const { flags, file, omissions } = this;
     const isFinished = async (line: number, hidesTruncation: boolean): Promise<boolean> => {
       if (flags.verify) return true;
@@ -133,7 +142,10 @@ class CommandJob implements ImportJob {
     };
     omissions.clearCounts();
     const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
-    return entriesIn(input, flags.input, omissions, (entry) => selected(entry, flags, omissions));
+    for await (const entries of entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions))) {
+      await this.definitions?.take(entries.map(({ event }) => event));
+      yield entries;
+    }
   }
 
   readonly onReceivers = (receivers: readonly ImportReceiver[]): void => {
@@ -144,7 +156,8 @@ class CommandJob implements ImportJob {
         kind === 'hidden'
           ? 'the stream has consumer groups or webhooks that this account may not list; they may receive the events'
           : `${kind === 'group' ? 'consumer group' : kind} "${name}" ${verb} receive the imported events; ` +
-              'to avoid that, create it after the import with --start end',
+              'to avoid that, add --map metadata.imported=true and make its handler skip such events, ' +
+              'or, if it has no other work, create it after the import with --start end',
       );
   };
 

@@ -2,6 +2,7 @@ import { Command } from 'commander';
 import { RECURRING_PAUSES } from '../../src/base/index.js';
 import type { RecurringInfo, RecurringOptions } from '../../src/client/index.js';
 import { checkRecurringName } from '../../src/event/index.js';
+import { DefinitionWarnings } from '../events/definition-warnings.js';
 import { addAttributeOptions, attributesOf } from '../events/event-options.js';
 import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
@@ -43,7 +44,12 @@ Examples:
 function setCommand(): Command {
   const run = async (settings: Settings, name: string): Promise<void> => {
     const schedule = scheduleOf(settings);
-    await print(settings, await withClient(settings, (client) => client.recurring(name).set(schedule)));
+    const stored = await withClient(settings, async (client) => {
+      const result = await client.recurring(name).set(schedule);
+      await new DefinitionWarnings(client).take([schedule.event]);
+      return result;
+    });
+    await print(settings, stored);
   };
   return addAttributeOptions(
     namedCommand('set', 'create or replace a recurring schedule', run, SET_HELP)

@@ -70,7 +70,7 @@ function instanceText({ instance, state, failure }: ProjectionInfo): string {
   if (instance !== undefined || state !== 'failing' || failure === undefined) return instance ?? '-';
   if (failure.attempts === 0) return 'none (no attempt under this leader)';
   const ms = Math.max(0, Date.now() - failure.last.getTime());
-  const why = ms > 3 * LIMITS.projectionRetryMsMax ? 'is retrying' : 'between retries';
+  const why = failure.endsRun || ms > 3 * LIMITS.projectionRetryMsMax ? 'is retrying' : 'between retries';
   return `none ${why} (last attempt ${seconds(ms)} ago)`;
 }
 
@@ -111,6 +111,8 @@ function adviceOf({ name, state, failure, missedEvent }: ProjectionInfo): string
   if (state === 'mismatched') return 'rebuild it, or seek to keep its data';
   if (state === 'events-missing' && missedEvent === undefined)
     return 'rebuild it with --history partial, or seek past the gap';
+  if (failure?.eventId !== undefined && failure.endsRun)
+    return `erase the event, or run "flotilla projection skip ${name} ${failure.eventId}"; then start an instance`;
   if (failure?.eventId !== undefined)
     return `fix the handler, or run "flotilla projection skip ${name} ${failure.eventId}"`;
   return (

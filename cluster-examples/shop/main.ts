@@ -4,7 +4,7 @@ import { open } from 'flotilla';
 import { serverFor } from './http.js';
 import type { Payments } from './order-process.js';
 import { Database } from './overview.js';
-import { startShop } from './shop.js';
+import { migrateShop, startShop } from './shop.js';
 
 const { PORT = '8080', CONSOLE_PORT = '4000', DATA_DIR = '.flotilla/shop' } = process.env;
 
@@ -19,12 +19,18 @@ const store = await open({
   httpPort: Number(CONSOLE_PORT),
   flags: { 'empty-selections': 'refuse' },
 });
-const shop = await startShop(store.connect({ aggregateCacheBytes: 16 * 1024 * 1024 }), new Database(), payments);
-const server = serverFor(shop).listen(Number(PORT), '127.0.0.1');
-await once(server, 'listening');
-console.log(`The shop is at http://127.0.0.1:${PORT}, and its events are at http://127.0.0.1:${CONSOLE_PORT}`);
-
-await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
-await once(server.close(), 'close');
-await shop.stop();
+const client = store.connect({ aggregateCacheBytes: 16 * 1024 * 1024 });
+if (process.argv[2] === 'migrate') await migrateShop(client);
+else await serve();
 await store.close();
+
+async function serve() {
+  const shop = await startShop(client, new Database(), payments);
+  const server = serverFor(shop).listen(Number(PORT), '127.0.0.1');
+  await once(server, 'listening');
+  console.log(`The shop is at http://127.0.0.1:${PORT}, and its events are at http://127.0.0.1:${CONSOLE_PORT}`);
+
+  await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
+  await once(server.close(), 'close');
+  await shop.stop();
+}

@@ -70,6 +70,8 @@ export function runOverview(store: Store, database: Database, signal: AbortSigna
     {
       checkpoint: database,
       reset: ({ transaction }) => Object.assign(transaction, { names: new Map(), orders: new Map() }),
+      // An invalid event pauses the read model until it is erased or skipped, instead of ending the instance.
+      invalidEvents: 'retry',
       signal,
     },
   );

@@ -6,7 +6,7 @@ import type { Payments } from './order-process.js';
 import { cancel, PAYMENT_DEADLINE_MS } from './orders.js';
 import { Database } from './overview.js';
 import { Product } from './products.js';
-import { startShop } from './shop.js';
+import { migrateShop, startShop } from './shop.js';
 
 /** Opens a shop that has the customers ann and ben, and 3 teapots of which each may buy 2. */
 async function setUp(context: TestContext, status: 'paid' | 'pending' | 'declined' = 'paid') {
@@ -16,6 +16,7 @@ async function setUp(context: TestContext, status: 'paid' | 'pending' | 'decline
     charge: async (order) => ({ status, charge: order }),
     refund: async (charge) => void refunds.push(charge),
   };
+  await migrateShop(cluster.client);
   const shop = await startShop(cluster.client, new Database(), payments);
   context.after(() => shop.stop().finally(() => cluster.close()));
   const store = cluster.client.typed(events);

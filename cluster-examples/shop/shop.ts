@@ -9,9 +9,13 @@ import { list } from './products.js';
 
 export type Shop = Awaited<ReturnType<typeof startShop>>;
 
+/** A step of each deployment. An instance does not run it, because one invalid event would then prevent a restart. */
+export async function migrateShop(client: FlotillaClient) {
+  await client.typed(events).migrate();
+}
+
 export async function startShop(client: FlotillaClient, database: Database, payments: Payments) {
   const store = client.typed(events);
-  await store.migrate();
   // The stored filters must include this version's events before it appends any.
   await Promise.all([orderProcess(store).create(), store.projection('overview').create()]);
   const stopping = new AbortController();

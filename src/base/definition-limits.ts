@@ -32,4 +32,12 @@ export const DEFINITION_LIMITS = {
   tagCheckDelayMs: 500,
   /** The result of a read or an append waits this long for a check that can only warn. */
   tagCheckWaitMs: 1000,
+  /** A node without a replica reuses the definitions that it fetched to check appends for this long. */
+  definitionsKnownMs: 1000,
+  /** An append waits this long for definitions from another process, and then does without its warning. */
+  definitionsWaitMs: 3000,
+  /** The `Warning` headers about definitions in one response. Common proxies refuse more than 4 KiB of headers. */
+  definitionWarnings: 3,
+  /** The length of each of those. */
+  definitionWarningLength: 800,
 } as const;

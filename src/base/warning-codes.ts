@@ -100,7 +100,9 @@ export const WARNINGS = {
   },
   FLOTILLA_IMPORT_RECEIVERS: {
     cause: 'Consumer groups or webhooks will receive the events of an import.',
-    remedy: "Create them after the import with `start: 'end'`. If they should receive the events, pass `onReceivers`.",
+    remedy:
+      '[Mark the events](../guides/importing.md#keep-history-from-being-delivered) so that handlers skip them, or ' +
+      "create new receivers after the import with `start: 'end'`. To accept the receivers, pass `onReceivers`.",
   },
   FLOTILLA_INHERITED_WEBHOOKS: {
     cause: 'An embedded store runs on a copied data directory, and calls the webhooks of the original.',

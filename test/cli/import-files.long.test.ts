@@ -30,7 +30,7 @@ test(
     });
     const { stdout, stderr } = await cli(command, csv);
     assert.equal(stdout, 'Imported 2 events\n');
-    assert.match(stderr, /^warning: consumer group "mail" will receive [^\n]*\n$/);
+    assert.match(stderr, /^warning: consumer group "mail" will receive [^\n]*--map metadata\.imported=true[^\n]*\n$/);
     const { data, occurredAt } = JSON.parse((await cli(['consume', '--tag', 'source:2', '--json'])).stdout);
     assert.deepEqual([data, occurredAt], ['{"cents": 9900}', '2024-03-02T08:00:00.000Z']);
     const same = await cli([...command, '--verify'], csv);

@@ -4294,6 +4294,7 @@ types:
     eventId: [ string, undefined ]
   $ProjectionFailure:
     attempts: number
+    endsRun?: "true"
     eventId: [ string, undefined ]
     last: Date
     message: [ string, undefined ]
@@ -4350,6 +4351,7 @@ types:
     batchSize?: number
     batchTimeoutMs?: number
     checkpoint?: { (of): $CheckpointStore, <0>: generic }
+    invalidEvents?: [ '"fail"', '"retry"' ]
     leaseMs?: number
     onActive?: { (): { arg0: boolean, returns: void } }
     onError?: { (): { arg0: unknown, arg1: $ProjectionErrorContext, returns: unknown } }

@@ -34,6 +34,7 @@ test("the shop's own tests pass", async () => {
 
 test('the shop serves an order over HTTP, and stops on a signal', async (context) => {
   const env = { ...process.env, PORT: String(await freePort()), CONSOLE_PORT: String(await freePort()) };
+  assertNoWarnings((await run(process.execPath, ['--import', 'tsx', 'main.ts', 'migrate'], { cwd, env })).stderr);
   const shop = spawn(process.execPath, ['--import', 'tsx', 'main.ts'], {
     cwd,
     env,

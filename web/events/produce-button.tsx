@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { useRef } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { api, dataOf } from '../api/client.js';
 import { curl } from '../api/curl.js';
 import { toApiError } from '../api/error.js';
@@ -9,6 +9,7 @@ import { FormButton } from '../ui/dialog.js';
 import { NumberField, SelectField, TextArea, TextField } from '../ui/fields.js';
 import { Values } from '../ui/form.js';
 import { shortId, TIME_UNITS } from '../ui/format.js';
+import { DefinitionNotice } from './definition-notice.js';
 
 const FORMATS = { 'application/json': 'JSON', 'text/plain': 'Text', 'application/octet-stream': 'Binary (Base64)' };
 
@@ -33,6 +34,7 @@ function eventOf(values: Values): Omit<StoredEvent, 'id' | 'timestamp'> & { dela
 export function ProduceButton({ stream }: { stream: string }): VNode {
   // Submitting the same event after a failure reuses its key, so a lost response cannot cause a duplicate.
   const attempt = useRef<{ text: string; key: string; sentMs: number } | undefined>(undefined);
+  const [isReady, setReady] = useState(false);
   const produce = async (values: Values): Promise<string> => {
     const body = eventOf(values);
     const text = JSON.stringify(body);
@@ -59,6 +61,7 @@ export function ProduceButton({ stream }: { stream: string }): VNode {
       submit="Produce"
       icon="plus"
       variant="primary"
+      canSubmit={isReady}
       run={produce}
       footer={<CopyButton label="Copy as curl" text={command} />}
     >
@@ -81,6 +84,7 @@ export function ProduceButton({ stream }: { stream: string }): VNode {
           hint="One name: value pair per line."
         />
       </div>
+      <DefinitionNotice stream={stream} onReady={setReady} />
     </FormButton>
   );
 }

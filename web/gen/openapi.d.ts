@@ -1362,6 +1362,7 @@ export interface operations {
                         line: number;
                         id: string;
                         isDeadLetter?: boolean;
+                        warning?: string;
                     } | {
                         status: number;
                         code: string;
@@ -4119,6 +4120,7 @@ export interface operations {
                                 attempts: number;
                                 message?: string;
                                 eventId?: string;
+                                endsRun?: boolean;
                             };
                             rebuild?: {
                                 done: number;
@@ -4191,6 +4193,7 @@ export interface operations {
                             attempts: number;
                             message?: string;
                             eventId?: string;
+                            endsRun?: boolean;
                         };
                         rebuild?: {
                             done: number;

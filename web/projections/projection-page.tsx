@@ -11,7 +11,7 @@ import { Banner, Loaded } from '../ui/feedback.js';
 import { formatCompact, formatCount, formatDuration, NO_VALUE, plural, shortId } from '../ui/format.js';
 import { Card, Facts, Page, Stat, Time } from '../ui/layout.js';
 import { MissedButtons, PROJECTION, ProjectionActions, SkipButton } from './projection-actions.js';
-import { isRetryOverdue, isSlow, ProjectionStatus, percentOf, sinceAttemptMs } from './projection-status.js';
+import { isSlow, lacksRetries, ProjectionStatus, percentOf, sinceAttemptMs } from './projection-status.js';
 
 interface Point {
   readonly atMs: number;
@@ -81,7 +81,7 @@ function Advice({ projection }: { projection: Projection }): VNode | null {
         seek to keep its data. Then restart its instances.
       </Banner>
     );
-  if (isRetryOverdue(projection))
+  if (lacksRetries(projection))
     return (
       <Banner tone="bad">
         <strong>No instance is retrying.</strong> A running instance retries at least every 10 seconds, unless it waits
@@ -169,7 +169,7 @@ function noInstanceText(projection: Projection): string {
   if (projection.state !== 'failing') return 'None';
   const ms = sinceAttemptMs(projection);
   if (ms === undefined) return "None. No attempt since the stream's leader changed";
-  return `${isRetryOverdue(projection) ? 'None' : 'None between retries'}. Last attempt ${formatDuration(ms)} ago`;
+  return `${lacksRetries(projection) ? 'None' : 'None between retries'}. Last attempt ${formatDuration(ms)} ago`;
 }
 
 function Details({ projection }: { projection: Projection }): VNode {

@@ -31,14 +31,15 @@ export function sinceAttemptMs({ state, instance, failure }: Projection): number
   return Math.max(0, Date.now() - Date.parse(failure.last));
 }
 
-export function isRetryOverdue(projection: Projection): boolean {
-  return (sinceAttemptMs(projection) ?? 0) > RETRY_OVERDUE_MS;
+export function lacksRetries(projection: Projection): boolean {
+  const ms = sinceAttemptMs(projection);
+  return ms !== undefined && (ms > RETRY_OVERDUE_MS || projection.failure?.endsRun === true);
 }
 
 export function ProjectionStatus({ projection }: { projection: Projection }): VNode {
   const { state, stalledMs } = projection;
   const { tone, label } = STATES[state];
-  if (isRetryOverdue(projection)) return <Status tone="bad" label="Failing, not retrying" />;
+  if (lacksRetries(projection)) return <Status tone="bad" label="Failing, not retrying" />;
   if (tone === 'bad') return <Status tone={tone} label={label} />;
   if (isSlow(projection)) return <Status tone="warning" label="Slow batch" />;
   return <Status tone={stalledMs > STALLED_MS ? 'warning' : tone} label={label} />;

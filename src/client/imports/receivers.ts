@@ -73,7 +73,8 @@ export function warnOfReceivers(importName: string, receivers: readonly ImportRe
   });
   warnOnce(
     'FLOTILLA_IMPORT_RECEIVERS',
-    `the events of import "${importName}" will be delivered to ${names.join(', ')}; to avoid that, create them ` +
-      "after the import with start: 'end', and if it is intended, pass onReceivers",
+    `the events of import "${importName}" will be delivered to ${names.join(', ')}; to avoid that, give the ` +
+      'events a metadata key that makes the handlers skip them, or create new receivers after the import with ' +
+      "start: 'end'; once that is settled, pass onReceivers",
   );
 }

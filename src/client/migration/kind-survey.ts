@@ -3,6 +3,7 @@ import type { proto } from '../../wire/index.js';
 import type { Event } from '../read/event.js';
 import type { EventKind } from '../typed/event-kind.js';
 import { versionOf } from '../typed/versions.js';
+import { erasureAdvice } from '../wrong-event.js';
 import { changesBetween, type Description, describe, type Standing, standingOf } from './definition-changes.js';
 import { derivationsOf, hashOf, hasNewUpcast, shapeOf } from './fingerprints.js';
 import type { MigrationChange, MigrationProblem } from './migration-report.js';
@@ -43,7 +44,10 @@ export class KindSurvey {
   untagged = 0;
   private readonly validatesAll: boolean;
   private readonly tags = new Map<string, TagSurvey>();
-  private readonly failures = new Map<Failure['kind'], { readonly example: string; readonly ids: Set<string> }>();
+  private readonly failures = new Map<
+    Failure['kind'],
+    { readonly id: string; readonly cause: string; readonly ids: Set<string> }
+  >();
   private readonly shapes = new Set<string>();
   private readonly sampleIds = new Set<string>();
   /** Events that revealed a tag name. A release completes only the tags that it has been seen to derive. */
@@ -151,11 +155,18 @@ export class KindSurvey {
     return changes;
   }
 
-  problems(): MigrationProblem[] {
+  problems(stream: string): MigrationProblem[] {
     const { template } = this.description;
-    return [...this.failures].map(([code, { example, ids }]) => {
+    return [...this.failures].map(([code, { id, cause, ids }]) => {
       const [what, remedy] = REMEDIES[code];
-      const message = `${template}: ${what} at least ${counted(ids.size)}, such as ${example}; ${remedy}`;
+      const erase = erasureAdvice(id, stream);
+      // A fingerprint omits the code of functions, so even the recorded definition may be at fault.
+      const advice =
+        this.standing === 'current' && !this.isUnstable
+          ? `the definition is the recorded one, so ${erase}, or keep it with one call of ` +
+            `migrate({ accept: ['${code}'] }), which the stream remembers; if a function in it has changed, ${remedy}`
+          : `${remedy}${this.isUnstable ? '' : `; or, ${erase}`}`;
+      const message = `${template}: ${what} at least ${counted(ids.size)}, such as ${id} (${cause}); ${advice}`;
       return { code, template, events: ids.size, message };
     });
   }
@@ -221,7 +232,7 @@ export class KindSurvey {
     // An earlier migration has accepted this definition. If an event that was valid then fails, a function has changed.
     const isSettled = this.standing === 'current' && id <= checkedThrough && !sampleIds.includes(id);
     if (isSettled && !this.validatesAll && (!this.hasFailures || this.recorded?.invalidIds.includes(id))) return;
-    const failure = this.failures.get(kind) ?? { example: `${id} (${cause})`, ids: new Set() };
+    const failure = this.failures.get(kind) ?? { id, cause, ids: new Set() };
     if (failure.ids.size < COUNTED_FAILURES) failure.ids.add(id);
     this.failures.set(kind, failure);
   }

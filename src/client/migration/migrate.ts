@@ -75,7 +75,7 @@ export class Migration {
     const defined = new Set(surveys.map((survey) => survey.recorded));
     const absent = [...recorded.values()].filter((each) => !defined.has(each)).map(({ template }) => template);
     const changes = surveys.flatMap((survey) => survey.changes()).map((change) => withRenameHint(change, absent));
-    const problems = surveys.flatMap((survey) => survey.problems());
+    const problems = surveys.flatMap((survey) => survey.problems(context.stream));
     problems.push(...(await typeProblems(this.client, surveys, signal)));
     if (dryRun) return { changes, problems };
 

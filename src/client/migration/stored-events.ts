@@ -7,6 +7,7 @@ import type { ReadOptions } from '../read/read-options.js';
 import { nameOf } from '../typed/derived-tags.js';
 import type { EventKind } from '../typed/event-kind.js';
 import { type TagValues, tagsOf } from '../typed/tag-values.js';
+import { erasureAdvice } from '../wrong-event.js';
 
 /** What a definition makes of a stored event. */
 export type Derived =
@@ -52,7 +53,7 @@ export function underivableTag(kind: EventKind, event: Event, name: string): str
   if (!('cause' in derived) || !kind.mayDerive(name)) return undefined;
   return (
     `stored ${kind.template.text} events whose tag "${name}" cannot be derived, such as ${event.id} ` +
-    `(${derived.cause}); correct the definition and run migrate()`
+    `(${derived.cause}); correct the definition and run migrate(), or, ${erasureAdvice(event.id)}`
   );
 }
 

@@ -1,6 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
+import { erasureAdvice } from '../wrong-event.js';
 
 interface Decoded<Out> {
   readonly sources: readonly Event[];
@@ -41,6 +42,8 @@ export class BatchDecoder<Out> {
 }
 
 function unknownEvent({ id, namespace }: Event): FlotillaError {
-  const message = `this program does not define event ${id} in ${namespace}, so it waits for an instance that does`;
+  const message =
+    `this program does not define event ${id} in ${namespace}, so it waits for an instance that does; ` +
+    erasureAdvice(id);
   return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
 }

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { compileNamespaces, type NamespaceFilter, patternsOf } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
@@ -9,6 +9,7 @@ import { traceBatch } from '../tracing/process-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
 import { warn, warnOnce } from '../warnings.js';
+import { streamFlag } from '../wrong-event.js';
 import { ApplicationCalls } from './application-calls.js';
 import { BatchDecoder } from './batch-decoder.js';
 import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
@@ -227,7 +228,16 @@ export class Epoch<Out, Transaction> {
     }
     if (rejected === undefined) return;
     this.uncommitted = [rejected.event];
-    throw isUnknownEvent(rejected.error) ? new CallbackFailure(rejected.error) : rejected.error;
+    if (options.invalidEvents === 'retry' || isUnknownEvent(rejected.error)) throw new CallbackFailure(rejected.error);
+    throw this.endedBy(rejected.event, rejected.error);
+  }
+
+  private endedBy({ id }: Event, cause: unknown): FlotillaError {
+    const { context, name } = this.run.definition;
+    const message =
+      `${messageOf(cause)}. To keep the event, run "flotilla projection skip ${name} ${id} ` +
+      `${streamFlag(context.stream)}". Then restart the projection. With invalidEvents: 'retry', run() keeps running`;
+    return new FlotillaError('UNEXPECTED_EVENT', message, { cause: cause instanceof Error ? cause.cause : cause });
   }
 
   private warnOfUnselected(events: readonly Event[]): void {

@@ -231,6 +231,7 @@ function reportOf(error: unknown, events: readonly Event[]): proto.FailureReport
     eventId: onlyIdIn(events) ?? '',
     through: events.at(-1)?.id ?? '',
     isMismatch: error instanceof ForeignCheckpoint,
+    endsRun: !(error instanceof CallbackFailure),
   };
 }
 

@@ -23,6 +23,8 @@ export interface ProjectionFailure {
   readonly since: Date;
   readonly last: Date;
   readonly attempts: number;
+  /** Set if the last failure ended its instance, which does not retry. Nodes before 0.6.0 do not report it. */
+  readonly endsRun?: true;
 }
 
 export interface ProjectionInfo extends FilterInfo {
@@ -154,6 +156,7 @@ export async function infoOf(context: ClientContext, status: Status, signal?: Ab
       since: new Date(failure.sinceMs),
       last: new Date(failure.lastMs),
       attempts: failure.attempts,
+      ...(failure.endsRun && { endsRun: true }),
     },
     rebuild: health?.rebuild,
     batch: health?.batch,

@@ -1,4 +1,5 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
+import { wordOf } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
@@ -63,6 +64,11 @@ export interface ProjectionRunOptions<Transaction = undefined> extends CallOptio
   readonly batchTimeoutMs?: number | undefined;
   /** A standby takes over when the active instance has been silent for this long. Default: 10 seconds. */
   readonly leaseMs?: number | undefined;
+  /**
+   * What happens if an event does not match its typed definition. With `fail` (the default), `run()` rejects with
+   * UNEXPECTED_EVENT. With `retry`, the projection calls `onError` and retries until the event is erased or skipped.
+   */
+  readonly invalidEvents?: 'fail' | 'retry' | undefined;
   /** Called when this instance becomes the active one, and when it no longer is. */
   readonly onActive?: ((isActive: boolean) => void) | undefined;
   /** Called after each checkpoint. */
@@ -104,6 +110,7 @@ const checkRunKeys = optionsCheck<ProjectionRunOptions>(
     batchSize: 'number',
     batchTimeoutMs: 'number',
     leaseMs: 'number',
+    invalidEvents: 'any',
     onActive: 'function',
     onProgress: 'function',
     onError: 'function',
@@ -123,6 +130,7 @@ export function checkWaitOptions(options: ProjectionWaitOptions): void {
 
 export function checkRunOptions<Transaction>(options: ProjectionRunOptions<Transaction>): void {
   checkRunKeys(options);
+  wordOf(options.invalidEvents, ['fail', 'retry'], 'invalidEvents');
   checkRange(options.batchSize, 'batchSize', 1, LIMITS.projectionBatchEventsMax);
   checkRange(options.batchTimeoutMs, 'batchTimeoutMs', 1, LIMITS.projectionBatchTimeoutMsMax);
   checkRange(options.leaseMs, 'leaseMs', LIMITS.projectionLeaseMsMin, LIMITS.projectionLeaseMsMax);

@@ -62,6 +62,7 @@ export class Projection<Out = Event> {
    *
    * Resolves after `signal` is aborted. Rejects with CANCELLED if the client is closed, with NOT_FOUND if the
    * projection is deleted, and with POSITION_REMOVED or POSITION_MISMATCH if it cannot continue from its checkpoint.
+   * On a typed client, an invalid event rejects with UNEXPECTED_EVENT unless `invalidEvents` is `retry`.
    * @example
    * await projection.run((events) => searchIndex.add(events.map((event) => event.value())), { signal });
    */

@@ -5,6 +5,7 @@ import { checkText } from '../arguments.js';
 import type { Metadata } from '../metadata.js';
 import { checkEventKeys, type EventInput } from '../produce/event-input.js';
 import { type Event, plainMetadataOf } from '../read/event.js';
+import { erasureAdvice } from '../wrong-event.js';
 import type { EventForm } from './event-form.js';
 import type { EventKind } from './event-kind.js';
 import type { TypedEvent } from './event-types.js';
@@ -165,5 +166,5 @@ function unexpected(
   options: ConstructorParameters<typeof FlotillaError>[2],
 ): FlotillaError {
   const message = `event ${id} in ${excerpt(namespace)} does not match its definition: ${problem}`;
-  return new FlotillaError('UNEXPECTED_EVENT', message, options);
+  return new FlotillaError('UNEXPECTED_EVENT', `${message}; ${erasureAdvice(id)}`, options);
 }

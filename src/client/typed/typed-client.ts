@@ -128,6 +128,8 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    * events that lack them. It is safe to repeat, and to run in several instances at once. If there is a problem that
    * was not accepted, it changes nothing and rejects with MIGRATION_REFUSED. Requires `read` and `manage`.
    *
+   * Call it as a step of a deployment. If you call it at startup, one invalid event can prevent every restart.
+   *
    * @example
    * const { changes, problems } = await shop.migrate({ dryRun: true });
    */
@@ -303,7 +305,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    *
    * If `glob` is omitted or lists templates, the projection's filter grows with each deployment. If an instance reaches
    * an event for which it has no definition, it releases its lease so that a newer instance can take over. Invalid data
-   * ends the run with UNEXPECTED_EVENT.
+   * ends the run with UNEXPECTED_EVENT, unless you pass `invalidEvents: 'retry'` to `run()`.
    */
   projection<const Glob extends string = string>(
     name: string,

@@ -1,37 +1,48 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { formatEventId } from '../../event/index.js';
-import type { EventUseCases, NewBatch, ProduceAnswer, ProducerStream } from '../../service/index.js';
+import { formatEventId, type NewEvent } from '../../event/index.js';
+import type { ProduceAnswer, ProducerStream, Service } from '../../service/index.js';
 import { APPENDED_LINE } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Request, Send } from '../routes/route.js';
 import { otherFormat, type TypedResponse } from '../routes/typed-response.js';
 import { problemOf } from '../server/problem.js';
+import { type AppendCheck, warningFor } from './definition-warnings.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 /** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
 export function appendEach(
-  events: EventUseCases,
+  { events, definitions }: Pick<Service, 'events' | 'definitions'>,
   { names, body, caller }: Request,
   type: string,
 ): TypedResponse<never> {
   const { stream = '' } = names;
-  const heldBytes = new Map<string, number>();
+  const inFlight = new Map<string, { readonly bytes: number; readonly event: NewEvent | undefined }>();
+  let check: AppendCheck;
   const receive: ProducerStream['receive'] = (onBatch) =>
     body.eachText(type, (text) => {
       const requestId = String(text.number);
-      heldBytes.set(requestId, text.bytes);
-      return onBatch({ requestId, batch: singleEventBatch(text, type, stream) });
+      const event = durableEventIn(text, type);
+      const isInvalid = event instanceof FlotillaError;
+      inFlight.set(requestId, { bytes: text.bytes, event: check && !isInvalid ? event : undefined });
+      return onBatch({
+        requestId,
+        batch: isInvalid ? event : { stream, content: { kind: 'events', events: [event] } },
+      });
     });
   const run = async (send: Send): Promise<void> => {
     let isBegun = false;
     const answer: ProducerStream['answer'] = (outcome) => {
       if (outcome.kind === 'leader') return undefined;
       isBegun = true;
-      body.memory.release(heldBytes.get(outcome.requestId) ?? 0);
-      heldBytes.delete(outcome.requestId);
-      return send(lineOf(resultToJson(outcome)));
+      const { bytes = 0, event } = inFlight.get(outcome.requestId) ?? {};
+      body.memory.release(bytes);
+      inFlight.delete(outcome.requestId);
+      // The headers leave with the first result, so a warning goes into its event's line.
+      const warning = event && outcome.kind === 'receipt' ? warningFor(check, event) : undefined;
+      return send(lineOf(resultToJson(outcome, warning)));
     };
+    check = await definitions.checkFor(caller, stream);
     try {
       await events.produce(caller, { receive, answer });
     } catch (error) {
@@ -47,19 +58,22 @@ function lineOf(result: Json<typeof APPENDED_LINE>): string {
   return `${JSON.stringify(result)}\n`;
 }
 
-/** Builds a single-event batch. Errors are returned, not thrown, so that other events are unaffected. */
-function singleEventBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
+/** Errors are returned, not thrown, so that other events are unaffected. */
+function durableEventIn(text: JsonText, type: string): NewEvent | FlotillaError {
   try {
     const { event, isDurable } = eventIn(text, type);
     if (!isDurable) throw invalidArgument('durable: atomic=false requires durable events');
-    return { stream, content: { kind: 'events', events: [event] } };
+    return event;
   } catch (error) {
     if (error instanceof FlotillaError) return error;
     throw error;
   }
 }
 
-function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Json<typeof APPENDED_LINE> {
+function resultToJson(
+  outcome: Exclude<ProduceAnswer, { kind: 'leader' }>,
+  warning: string | undefined,
+): Json<typeof APPENDED_LINE> {
   const line = Number(outcome.requestId);
   if (outcome.kind === 'failure') return jsonOf(APPENDED_LINE, { line, ...problemOf(outcome.failure) });
   const { firstId, deadLetters } = outcome.receipt;
@@ -67,5 +81,6 @@ function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Json
     line,
     id: formatEventId(firstId),
     ...(deadLetters.length > 0 && { isDeadLetter: true }),
+    warning,
   });
 }

@@ -18,6 +18,7 @@ import {
   hashOfKey,
   type NewBatch,
   type Receipt,
+  type Service,
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
@@ -27,6 +28,7 @@ import { checkValue, type Schema, type Warn } from '../openapi/schema.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
+import { asHeaderText, warningsAfter } from './definition-warnings.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
 import { keyOfHeader } from './key-header.js';
@@ -58,10 +60,11 @@ export interface AppendQuery {
 
 /** Appends the events in the body, either as one atomic batch or individually. */
 export async function append(
-  events: EventUseCases,
+  service: Pick<Service, 'events' | 'definitions'>,
   request: Request,
   query: AppendQuery,
 ): Promise<TypedResponse<Json<typeof RECEIPT>> | Json<typeof PUBLISHED>> {
+  const { events } = service;
   const conditions = conditionsIn(request.headers, request.warn);
   const key = request.headers['idempotency-key'];
   if (query.atomic === false) {
@@ -69,10 +72,11 @@ export async function append(
       throw invalidArgument(
         'atomic: append-condition, idempotency-key and ce-specversion cannot be combined with atomic=false',
       );
-    return appendEach(events, request, request.body.typeAmong(EVENT_TYPES));
+    return appendEach(service, request, request.body.typeAmong(EVENT_TYPES));
   }
   const { stream = '' } = request.names;
-  const { content, isDurable } = contentOf(await eventsIn(request));
+  const sent = await eventsIn(request);
+  const { content, isDurable } = contentOf(sent);
   if (!isDurable) {
     if (conditions.length > 0 || key !== undefined)
       throw invalidArgument('durable: append-condition and idempotency-key require durable events');
@@ -81,7 +85,10 @@ export async function append(
   const stamped =
     key === undefined ? {} : deduplicationOf(events, await keyOfHeader(events, String(key), request), request, query);
   try {
-    return created(receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
+    const receipt = await events.append(request.caller, { stream, conditions, content, ...stamped });
+    for (const warning of await warningsAfter(receipt, service, request.caller, stream, sent))
+      request.warn(asHeaderText(warning));
+    return created(receiptToJson(receipt));
   } catch (error) {
     throw key === undefined ? error : asIdempotencyError(error);
   }

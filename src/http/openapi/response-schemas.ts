@@ -94,7 +94,13 @@ export const APPENDED = {
 } as const;
 
 export const APPENDED_LINE = {
-  anyOf: [object({ line: COUNT, id: ID }, { isDeadLetter: FLAG }), object(FAILURE, { line: COUNT, ...HINTS })],
+  anyOf: [
+    object(
+      { line: COUNT, id: ID },
+      { isDeadLetter: FLAG, warning: text('the event lacks the version or tags of its recorded definition') },
+    ),
+    object(FAILURE, { line: COUNT, ...HINTS }),
+  ],
 } as const;
 
 const EVENT_PAGING = { next: NEXT, total: COUNT };
@@ -335,7 +341,11 @@ export const PROJECTION = object(
     instance: text('the active instance'),
     failure: object(
       { since: TIME, last: TIME, attempts: count('failures in a row that the current leader has seen') },
-      { message: text('absent after a change of leader'), eventId: text('set once retries have found the event') },
+      {
+        message: text('absent after a change of leader'),
+        eventId: text('set once retries have found the event'),
+        endsRun: { ...FLAG, description: 'the last failure ended its instance, which does not retry' },
+      },
     ),
     rebuild: object({ done: COUNT, total: COUNT }),
     batch: object({ firstId: ID, events: COUNT, runningMs: COUNT }),

@@ -38,7 +38,7 @@ const APPEND_HEADERS = {
   },
 } as const;
 
-export function eventRoutes({ events, traces }: Service): Route[] {
+export function eventRoutes({ events, definitions, traces }: Service): Route[] {
   return [
     apiRoute(
       'POST',
@@ -57,7 +57,7 @@ export function eventRoutes({ events, traces }: Service): Route[] {
         },
         otherResponses: { [NDJSON_TYPE]: responses.APPENDED_LINE },
       },
-      (request, query) => append(events, request, query),
+      (request, query) => append({ events, definitions }, request, query),
     ),
     apiRoute(
       'GET',

@@ -171,6 +171,7 @@ function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJE
       since: new Date(failure.sinceMs).toISOString(),
       last: new Date(failure.lastMs).toISOString(),
       attempts: failure.attempts,
+      endsRun: failure.endsRun || undefined,
     },
     skipped,
     missedEvent: missedEvent || undefined,

@@ -11,6 +11,7 @@ import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
+import { warningsAfter } from '../events/definition-warnings.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
@@ -62,7 +63,7 @@ export const MESSAGES = {
 type Message<Op extends keyof typeof MESSAGES> = ValueOf<(typeof MESSAGES)[Op]>;
 
 export interface SocketSessionOptions {
-  readonly service: Pick<Service, 'events' | 'groups'>;
+  readonly service: Pick<Service, 'events' | 'groups' | 'definitions'>;
   readonly socket: JsonSocket;
   readonly stream: string;
   /** IP:PORT of the caller. */
@@ -156,12 +157,14 @@ export class SocketSession {
     const { service, stream, socket } = this.options;
     // Take the events from the original text, because `JSON.parse` has rounded the numbers in their data.
     const events = elementTexts(valueText(text, 'events') ?? '[]');
-    const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromJson(each, `events[${at}]`)));
-    const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
-      isDurable
-        ? receiptToJson(await service.events.append(this.caller, { stream, content }))
-        : { nodes: await service.events.publish(this.caller, { stream, content }) },
-    );
+    const sent = events.map((each, at) => sentEventFromJson(each, `events[${at}]`));
+    const { content, isDurable } = contentOf(sent);
+    const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
+      if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
+      const receipt = await service.events.append(this.caller, { stream, content });
+      const warnings = await warningsAfter(receipt, service, this.caller, stream, sent);
+      return { ...receiptToJson(receipt), ...(warnings.length > 0 && { warning: warnings.join('\n') }) };
+    });
     await socket.send({ op: 'published', ref, ...outcome });
   }
 

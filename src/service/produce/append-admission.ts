@@ -115,6 +115,8 @@ export interface Receipt {
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
   readonly timestampMs?: number | undefined;
+  /** @internal Spares a node that forwarded the batch a request for the definitions. Nodes before 0.6.0 omit it. */
+  readonly lacksDefinitions?: true;
 }
 
 /**

@@ -19,9 +19,14 @@ export interface CheckpointCommit extends Omit<proto.CheckpointCommit, 'isStart'
   readonly isStart?: boolean | undefined;
 }
 
+export interface FailureReport extends Omit<proto.FailureReport, 'endsRun'> {
+  /** @internal */
+  endsRun?: boolean | undefined;
+}
+
 export interface UpdateProjectionRequest extends Omit<proto.UpdateProjectionRequest, 'commit' | 'failure' | 'batch'> {
   readonly commit: CheckpointCommit | undefined;
-  readonly failure?: proto.FailureReport | undefined;
+  readonly failure?: FailureReport | undefined;
   readonly batch?: proto.RunningBatch | undefined;
 }
 

@@ -7,7 +7,13 @@ import { reportedCheckpoint } from './projection-checkpoints.js';
 import { defersCommits, isTracking, type ProjectionLeases } from './projection-leases.js';
 import { replayStatusOf } from './projection-replay.js';
 
-interface ProjectionDetails extends Omit<proto.ProjectionDetails, 'ancestry' | 'replay'> {
+interface ProjectionFailure extends Omit<proto.ProjectionFailure, 'endsRun'> {
+  /** @internal */
+  endsRun: boolean;
+}
+
+interface ProjectionDetails extends Omit<proto.ProjectionDetails, 'ancestry' | 'failure' | 'replay'> {
+  failure: ProjectionFailure | undefined;
   /** @internal */
   ancestry: proto.StreamAncestry | undefined;
   /** @internal */
@@ -77,6 +83,7 @@ export async function statusWithHealth(context: LeaseContext, projection: Projec
 function detailsOf({ stream, view }: StreamContext, projection: Projection, isActive = false): ProjectionDetails {
   const { base = projection.generation, skipped = [], missed = '' } = projection;
   const { firstCounter } = stream.first;
+  const failure = stream.projectionMonitor.failureOf(projection);
   const replay = defersCommits(view) && replayStatusOf(projection, isActive);
   return {
     firstCounter,
@@ -87,7 +94,7 @@ function detailsOf({ stream, view }: StreamContext, projection: Projection, isAc
     isMismatched: stream.projectionMonitor.isMismatched(projection),
     missedEvent: missed,
     ancestry: ancestryOf(stream),
-    failure: stream.projectionMonitor.failureOf(projection),
+    failure: failure && { endsRun: false, ...failure },
     replay: replay || undefined,
   };
 }

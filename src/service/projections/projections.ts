@@ -28,6 +28,7 @@ import { changesCoverage, commitWithCoverage, resolveMissed } from './projection
 import type {
   AcquireProjectionRequest,
   CheckpointCommit,
+  FailureReport,
   ResetProjectionRequest,
   UpdateProjectionRequest,
 } from './projection-requests.js';
@@ -261,11 +262,17 @@ function reportBatch(stream: Stream, projection: Projection, { batch }: UpdatePr
   stream.projectionMonitor.working(projection, running);
 }
 
-async function reportFailure(stream: Stream, projection: Projection, failure: proto.FailureReport): Promise<void> {
+async function reportFailure(stream: Stream, projection: Projection, failure: FailureReport): Promise<void> {
   const eventId = existingId(stream, failure.eventId, 'failure.event_id');
   const through = existingId(stream, failure.through, 'failure.through');
   const message = Buffer.from(failure.message.slice(0, LIMITS.projectionErrorLength)).toString();
-  await stream.projectionMonitor.failed(projection, { eventId, through, isMismatch: failure.isMismatch }, message);
+  const report = {
+    eventId,
+    through,
+    isMismatch: failure.isMismatch,
+    ...(failure.endsRun && { endsRun: failure.endsRun }),
+  };
+  await stream.projectionMonitor.failed(projection, report, message);
 }
 
 /** Converts an optional id to its 25-digit form. */

@@ -29,6 +29,8 @@ export interface FailureInfo extends Pick<ProjectionFailure, 'eventId' | 'sinceM
   readonly message: string;
   readonly lastMs: number;
   readonly attempts: number;
+  /** @internal */
+  readonly endsRun?: true;
 }
 
 /** See `ProjectionHealth` in proto/flotilla/v1/projection_service.proto. */
@@ -160,12 +162,17 @@ export class ProjectionMonitor {
   /**
    * Records a failed attempt. Writes to the log only if the failed batch differs from the one that failed last time.
    */
-  async failed(projection: Projection, report: Omit<ProjectionFailure, 'sinceMs'>, message: string): Promise<void> {
+  async failed(
+    projection: Projection,
+    report: Omit<ProjectionFailure, 'sinceMs'> & Pick<FailureInfo, 'endsRun'>,
+    message: string,
+  ): Promise<void> {
     const { name, epoch, failure: known } = projection;
     const lastMs = Math.round(this.options.clock.utcMs());
     const { sinceMs = lastMs, attempts = 0 } = this.failureOf(projection) ?? {};
-    this.observedOf(projection).error = { epoch, message, sinceMs, lastMs, attempts: attempts + 1 };
-    const { eventId, through, isMismatch } = report;
+    const { eventId, through, isMismatch, endsRun } = report;
+    const error = { epoch, message, sinceMs, lastMs, attempts: attempts + 1 };
+    this.observedOf(projection).error = endsRun ? { endsRun, ...error } : error;
     const isSame = known?.eventId === eventId && known.through === through && known.isMismatch === isMismatch;
     if (isSame && known.sinceMs === sinceMs) return;
     await this.projections.change({ action: 'note', name, epoch, failure: { eventId, through, isMismatch, sinceMs } });

@@ -21,7 +21,9 @@ interface Shop {
 }
 
 interface Version {
+  events: Parameters<FlotillaClient['typed']>[0];
   Database: new () => { tables: { names: Map<string, string>; orders: Map<string, { status: string }> } };
+  migrateShop(client: FlotillaClient): Promise<void>;
   startShop(client: FlotillaClient, database: unknown, payments: unknown): Promise<Shop>;
 }
 
@@ -85,7 +87,7 @@ export async function versionWith(context: TestContext, edits: readonly Edit[]):
   };
   const outfile = `${ROOT}.setup/shop-${randomUUID()}.mjs`;
   context.after(() => rmSync(outfile, { force: true }));
-  const contents = "export * from './shop.js'; export { Database } from './overview.js';";
+  const contents = "export * from './shop.js'; export { Database } from './overview.js'; export * from './events.js';";
   await build({
     stdin: { contents, resolveDir: `${ROOT}cluster-examples/shop` },
     alias: { 'flotilla/client': `${ROOT}src/client/typed/event-definitions.ts` },
@@ -105,7 +107,11 @@ export async function openShop(first: Version, connect: () => FlotillaClient) {
   const charged = new Set<string>();
   const payments = { charge: async (order: string) => ({ status: 'paid', charge: String(charged.add(order).size) }) };
   const serving: Shop[] = [];
-  const start = async (version: Version) => void serving.push(await version.startShop(connect(), database, payments));
+  const start = async (version: Version) => {
+    const client = connect();
+    await version.migrateShop(client);
+    serving.push(await version.startShop(client, database, payments));
+  };
   // Each request goes to the next instance, so all versions work on the same carts.
   const instance = (turn: number) => serving[turn % serving.length] ?? assert.fail('no instance is running');
   await start(first);

@@ -315,7 +315,7 @@ test(
     await client.import('timers', () => [{ cursor: 1, event: { namespace: '/rows/0', delayMs: 3_600_000 } }]);
     await client.import('old', sourceOf([1, 2], { waits: true }));
     assert.equal(warnings.length, 1);
-    assert.match(String(warnings), /import "old" will be delivered to consumer group "mail";/);
+    assert.match(String(warnings), /import "old" will be delivered to consumer group "mail";.* a metadata key /);
     const producer = await connectWith({ actions: ['append'] });
     assert.deepEqual((await producer.import('old', sourceOf([3]))).receivers, [{ kind: 'hidden', name: '' }]);
   }),

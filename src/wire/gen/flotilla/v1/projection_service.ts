@@ -65,6 +65,7 @@ export interface ProjectionFailure {
   sinceMs: number;
   lastMs: number;
   attempts: number;
+  endsRun: boolean;
 }
 
 export interface ProjectionHealth {
@@ -118,6 +119,7 @@ export interface FailureReport {
   eventId: string;
   through: string;
   isMismatch: boolean;
+  endsRun: boolean;
 }
 
 export interface CheckpointCommit {
@@ -780,7 +782,7 @@ export const ReplaySupport: MessageFns<ReplaySupport> = {
 };
 
 function createBaseProjectionFailure(): ProjectionFailure {
-  return { message: "", eventId: "", sinceMs: 0, lastMs: 0, attempts: 0 };
+  return { message: "", eventId: "", sinceMs: 0, lastMs: 0, attempts: 0, endsRun: false };
 }
 
 export const ProjectionFailure: MessageFns<ProjectionFailure> = {
@@ -799,6 +801,9 @@ export const ProjectionFailure: MessageFns<ProjectionFailure> = {
     }
     if (message.attempts !== 0) {
       writer.uint32(40).uint32(message.attempts);
+    }
+    if (message.endsRun !== false) {
+      writer.uint32(48).bool(message.endsRun);
     }
     return writer;
   },
@@ -854,6 +859,14 @@ export const ProjectionFailure: MessageFns<ProjectionFailure> = {
             }
 
             message.attempts = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.endsRun = reader.bool();
             continue;
           }
         }
@@ -1407,7 +1420,7 @@ export const UpdateProjectionRequest: MessageFns<UpdateProjectionRequest> = {
 };
 
 function createBaseFailureReport(): FailureReport {
-  return { message: "", eventId: "", through: "", isMismatch: false };
+  return { message: "", eventId: "", through: "", isMismatch: false, endsRun: false };
 }
 
 export const FailureReport: MessageFns<FailureReport> = {
@@ -1423,6 +1436,9 @@ export const FailureReport: MessageFns<FailureReport> = {
     }
     if (message.isMismatch !== false) {
       writer.uint32(32).bool(message.isMismatch);
+    }
+    if (message.endsRun !== false) {
+      writer.uint32(40).bool(message.endsRun);
     }
     return writer;
   },
@@ -1470,6 +1486,14 @@ export const FailureReport: MessageFns<FailureReport> = {
             }
 
             message.isMismatch = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.endsRun = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,148 @@
+/** An operator appends an event without the version or the tags of its recorded definition. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { after, test } from 'node:test';
+import { WebSocket } from 'ws';
+import { z } from 'zod';
+import { defineEvents, type Grant } from '../../../src/client/index.js';
+import { NODE_NAME } from '../../../src/rpc/index.js';
+import { RelayedCalls } from '../../../src/service/routing/relayed-calls.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+const events = defineEvents({
+  '/visits/{id}/paid': {
+    version: 2,
+    data: z.object({ method: z.enum(['card', 'cash']) }),
+    upcast: [() => ({ method: 'card' as const })],
+    tags: ({ params }) => ({ visit: params.id, till: 'front' }),
+  },
+  '/notes/{id}': { version: 2, compatibleSince: 1, data: z.string(), upcast: [String] },
+  '/größen/{id}': { tags: ({ params }) => ({ 'a"ß': params.id }) },
+  '/visits/{id}/seen': {},
+});
+const PAID = { namespace: '/visits/1/paid', data: '{"method":"cash"}' };
+const COMPLETE = { ...PAID, tags: ['till:front', 'visit:1'], metadata: { 'flotilla-version': '2' } };
+const ADVICE = /flotilla-version=2.*the tag till:VALUE and the tag visit:VALUE.*#correct-a-wrong-event/;
+
+const cluster = await Cluster.plan({ isEmbedded: true, nodes: 2, isSecure: true });
+after(() => cluster.close());
+await cluster.start();
+const { ca, identity, path: keyPath } = cluster.key;
+const admin = cluster.client({ ca, identity, stream: 'visits' });
+// With one replica, one of the two nodes forwards every call.
+for (const name of ['visits', 'plain']) await admin.createStream(name, { replicas: 1 });
+await admin.typed(events).migrate();
+
+async function post(node: number, secret: string, path: string, body: unknown) {
+  const headers = { authorization: `Bearer ${secret}`, 'content-type': 'application/json' };
+  const url = `https://127.0.0.1:${cluster.node(node).port + 1000}/v1/streams/${path}`;
+  const sent = request(url, { method: 'POST', ca, headers, servername: NODE_NAME, agent: false });
+  const [response] = await once(sent.end(JSON.stringify(body)), 'response');
+  return { status: response.statusCode, warning: response.headers.warning, text: await text(response) };
+}
+
+async function keyWith(name: string, ...grants: Grant[]): Promise<string> {
+  const { secret } = await admin.access.createKey(name, grants);
+  for (const node of [1, 2])
+    await until('the key is known', async () => (await post(node, secret, 'plain/events', {})).status !== 401);
+  return secret;
+}
+
+const operator = await keyWith('operator', { actions: ['append', 'read'] });
+const producer = await keyWith('producer', { actions: ['append'] });
+const scoped = await keyWith('scoped', { actions: ['append'] }, { actions: ['read'], namespaces: ['/visits/7/**'] });
+
+function cli(node: number, args: readonly string[], input?: string) {
+  const line = [...args, '--stream', 'visits', '--cluster-key', keyPath];
+  return cluster.command(cluster.node(node), line, input === undefined ? {} : { input });
+}
+
+const newest = async () => (await toArray(admin.read({ backwards: true, limit: 1, consistency: 'confirmed' })))[0];
+
+for (const node of [1, 2]) {
+  test(`HTTP on node ${node} names what is missing, and stores the event as sent`, async () => {
+    const warningOf = async (body: unknown, secret = operator): Promise<string | undefined> => {
+      const { status, warning } = await post(node, secret, 'visits/events', body);
+      assert.equal(status, 201);
+      return warning;
+    };
+    assert.match((await warningOf(PAID)) ?? '', ADVICE);
+    const stored = await newest();
+    assert.deepEqual([stored?.text(), stored?.tags, stored?.metadata.size], [PAID.data, [], 0]);
+    assert.match((await warningOf({ ...COMPLETE, tags: ['visit:1'] })) ?? '', /definition\. Selections.*till:VALUE\./);
+    assert.match((await warningOf({ namespace: '/notes/1' })) ?? '', /version=2 and .*compatible-since=1\. See/);
+    assert.match((await warningOf({ namespace: '/größen/1' })) ?? '', /^299 - "\/gr%c3%b6[^"]*a%22%c3%9f:VALUE[^"]*"$/);
+    const older = { ...COMPLETE, metadata: { 'flotilla-version': '1' } };
+    assert.equal(await warningOf([COMPLETE, older, { namespace: '/visits/1/seen' }, { namespace: '/a' }]), undefined);
+
+    assert.equal(await warningOf(PAID, producer), undefined);
+    assert.equal(await warningOf(PAID, scoped), undefined);
+    assert.match((await warningOf({ ...PAID, namespace: '/visits/7/paid' }, scoped)) ?? '', ADVICE);
+  });
+
+  test(`atomic=false and WebSockets on node ${node} warn in their results`, async () => {
+    const each = (secret: string) => post(node, secret, 'visits/events?atomic=false', [COMPLETE, PAID, PAID]);
+    const lines = (await each(operator)).text.split('\n').filter((line) => line.includes('warning'));
+    assert.equal(lines.length, 1);
+    assert.match(lines[0] ?? '', ADVICE);
+    assert.doesNotMatch((await each(producer)).text, /warning/);
+
+    const options = { ca, servername: NODE_NAME, headers: { authorization: `Bearer ${operator}` } };
+    const socket = new WebSocket(`wss://127.0.0.1:${cluster.node(node).port + 1000}/v1/streams/visits/socket`, options);
+    const messages: string[] = [];
+    socket.on('message', (message) => messages.push(String(message)));
+    await once(socket, 'open');
+    socket.send(JSON.stringify({ op: 'publish', ref: '1', events: [PAID] }));
+    const published = await until('it is published', () => messages.find((message) => message.includes('published')));
+    socket.close();
+    assert.match(published, ADVICE);
+  });
+
+  test(`flotilla produce on node ${node} names the flags with which the event is read as meant`, async () => {
+    const produce = ['produce', '-n', PAID.namespace, '-d', PAID.data];
+    const { code, stderr } = await cli(node, produce);
+    assert.equal(code, 0);
+    assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*--tag till:VALUE and --tag visit:VALUE.*\n$/);
+    const flags = [...stderr.matchAll(/(--\w+) ([\w-]+[=:]\w+)/g)].flatMap((match) => match.slice(1));
+    assert.equal((await cli(node, [...produce, ...flags])).stderr, '');
+    assert.deepEqual((await admin.typed(events).get((await newest())?.id ?? '')).data, { method: 'cash' });
+  });
+}
+
+test('lines, imports and recurring schedules warn once', async () => {
+  const lines = [COMPLETE, PAID, PAID].map((event) => `${JSON.stringify(event)}\n`).join('');
+  for (const [args, input, flag] of [
+    ['produce --ndjson', lines, '--metadata flotilla-version=2'],
+    ['import - --dry-run', lines, "--map 'metadata.flotilla-version=2'"],
+    ['recurring set nightly --every 1d -n /visits/1/paid', undefined, '--metadata flotilla-version=2'],
+  ] as const) {
+    const { code, stderr } = await cli(1, args.split(' '), input);
+    assert.deepEqual([code, stderr.split(flag).length], [0, 2], stderr);
+  }
+});
+
+test('flotilla produce with a key that may only append succeeds without a warning', async () => {
+  const args = ['produce', '-n', PAID.namespace, '--stream', 'visits', '--api-key', producer];
+  writeFileSync(`${keyPath}.ca`, ca);
+  const { code, stderr } = await cluster.command(cluster.node(1), [...args, '--ca', `${keyPath}.ca`]);
+  assert.deepEqual([code, stderr], [0, '']);
+});
+
+test('a forwarding node fetches definitions only if there are any, and survives a failure', async (context) => {
+  const { call } = RelayedCalls.prototype;
+  const names: string[] = [];
+  context.mock.method(RelayedCalls.prototype, 'call', function (this: RelayedCalls, ...args: Parameters<typeof call>) {
+    names.push(args[2].name);
+    return args[2].name === 'definitions.list' ? Promise.reject(new Error('lost')) : call.apply(this, args);
+  });
+  for (const node of [1, 2]) assert.equal((await post(node, operator, 'plain/events', PAID)).status, 201);
+  assert.ok(names.length > 0 && !names.includes('definitions.list'), names.join());
+  const other = await keyWith('other', { actions: ['append', 'read'], namespaces: ['/visits/**'] });
+  for (const node of [1, 2]) assert.equal((await post(node, other, 'visits/events', PAID)).status, 201);
+  assert.ok(names.includes('definitions.list'));
+});
