@@ -1,5 +1,4 @@
-import { Counter, Gauge, type Registry } from 'prom-client';
-import { lazyCounter, lazyHistogram } from './lazy-metrics.js';
+import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 
 export type Instruments = ReturnType<typeof instrumentsOf>;
 
@@ -7,7 +6,7 @@ export type Instruments = ReturnType<typeof instrumentsOf>;
 export function instrumentsOf(registry: Registry) {
   const registers = [registry];
   return {
-    counter: (name: string, help: string) => lazyCounter({ name, help, registers }),
+    counter: (name: string, help: string) => new Counter({ name, help, registers }),
     /** A counter with one label that has a fixed set of values. */
     counterBy: <Label extends string, Value extends string>(
       name: string,
@@ -56,7 +55,7 @@ export function instrumentsOf(registry: Registry) {
     ...enumGaugesOf(registers),
     /** `buckets` holds ascending upper bounds in the metric's unit. */
     histogram: (name: string, help: string, buckets: readonly number[]) =>
-      lazyHistogram({ name, help, registers, buckets: [...buckets] }),
+      new Histogram({ name, help, registers, buckets: [...buckets] }),
   };
 }
 

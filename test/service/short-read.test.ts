@@ -58,22 +58,21 @@ test("a read spread to a replica waits until the client's last known counter is 
 });
 
 const CHANGES_DURING_CONFIRMATION = {
-  'no change': { expected: [1, 3], loads: 1 },
-  'an append': { expected: [1, 3, 5], loads: 2 },
-  'an erasure': { expected: [3], loads: 2 },
+  'no change': [1, 3],
+  'an append': [1, 3, 5],
+  'an erasure': [3],
 };
 
-for (const [change, { expected, loads }] of Object.entries(CHANGES_DURING_CONFIRMATION))
-  test(`a load starts before its end is confirmed, and is correct after ${change}`, async ({ mock }) => {
+for (const [change, expected] of Object.entries(CHANGES_DURING_CONFIRMATION))
+  test(`a load is correct after ${change} during the confirmation of its end`, async ({ mock }) => {
     const { cluster, stream } = await streamOf(BATCHES.slice(0, 1));
     const { group } = stream;
-    const load = mock.method(stream, 'load');
     const majority = new EventEmitter();
     mock.method(group, 'confirmReadIndex', async () => (await once(majority, 'confirmed'))[0], { times: 1 });
     const parts: ReadPart[] = [];
     const reading = readWith(stream, { filter: FILTER, consistency: 'confirmed' }, parts);
     await cluster.settle();
-    assert.deepEqual([(await load.mock.calls[0]?.result)?.count, parts], [2, []]);
+    assert.deepEqual(parts, []);
 
     if (change === 'an append') void stream.submit(packBody([{ namespace: '/a/1', data: Buffer.alloc(1) }]));
     await cluster.settle();
@@ -83,10 +82,10 @@ for (const [change, { expected, loads }] of Object.entries(CHANGES_DURING_CONFIR
       await Promise.all([stream.eraser.erase({ selector, account: '', reason: '' }), cluster.advance(100)]);
     }
     majority.emit('confirmed', commitIndex);
-    assert.deepEqual([(await reading).counters, load.mock.callCount()], [expected, loads]);
+    assert.deepEqual((await reading).counters, expected);
   });
 
-test('a load after each small append sees it without reading the log', async ({ mock }) => {
+test('a load after each small append sees it, and reads only that record', async ({ mock }) => {
   const cluster = new TestCluster({ founders: [1], cacheBytes: 2 ** 20, segmentBytes: 2 ** 20 });
   await cluster.elect(1);
   const stream = cluster.stream(1);
@@ -101,5 +100,8 @@ test('a load after each small append sees it without reading the log', async ({ 
     await cluster.settle();
     assert.deepEqual((await readWith(stream, { filter: { subtrees: [root] } })).counters, expected.get(root));
   }
-  assert.equal(read.mock.callCount(), 0);
+  for (const {
+    arguments: [from, to],
+  } of read.mock.calls)
+    assert.equal(from, to);
 });

@@ -14,12 +14,6 @@ export interface ReadTarget {
 /** This many consecutive reads go to the same node, so that they can still share messages. */
 const RUN_READS = 8;
 
-/**
- * One in this many concurrent reads goes to a replica even under light load. A replica that has served no reads would
- * otherwise have to compile its code and fill its caches just when a burst needs it.
- */
-const WARMING_INTERVAL = 4;
-
 /** The list of replicas is requested after this many reads, so that a client with few reads never spreads them. */
 const READS_PER_LISTING = 32;
 /** The first list comes sooner, because it also names the leader. */
@@ -38,7 +32,6 @@ export class ReadSpreader {
   private listedMs = Number.NEGATIVE_INFINITY;
   private refreshedMs = Number.NEGATIVE_INFINITY;
   private readsSinceRefresh = READS_PER_LISTING - READS_BEFORE_FIRST_LISTING;
-  private concurrentReads = 0;
 
   get isHomeBusy(): boolean {
     return this.listing.isBusy;
@@ -91,10 +84,7 @@ export class ReadSpreader {
     // return fewer events than the replica just did.
     if (nowMs > this.listedMs + LISTING_LIFETIME_MS || (isLocal && !listing.isLeader)) return home;
     let best = home;
-    const isLight = home.inFlight > 1 && runsOf(home) === 0;
-    const warms = isLight && ++this.concurrentReads % WARMING_INTERVAL === 0;
-    if (warms) this.replicas = [...this.replicas.slice(1), ...this.replicas.slice(0, 1)];
-    let minRuns = runsOf(home) + Number(listing.isBusy || warms);
+    let minRuns = runsOf(home) + Number(listing.isBusy);
     for (const replica of this.replicas) {
       if (runsOf(replica) >= minRuns) continue;
       if (replica.state === 'unknown' && nowMs >= replica.avoidedUntilMs) probe(replica);

@@ -40,8 +40,6 @@ export class ReadResources {
   /** Slots for computing a page of a namespace listing or a trace. */
   readonly lists: WeightedSemaphore;
   readonly threads: ScanThreads | undefined;
-  /** @internal The short reads that are waiting for a majority to confirm their end. */
-  confirming = 0;
   /** @internal The number of reads since the node started. */
   startedReads = 0;
   private readonly open = new CallerShares();
@@ -150,20 +148,6 @@ export class Reader implements TimeSlices {
 
   requireConnected(): void {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader disconnected');
-  }
-
-  /**
-   * Waits for a majority to confirm a read. If no other read is waiting, the node probably has nothing else to do, and
-   * `onIdle` runs once the request to the other nodes has been sent.
-   */
-  async confirm<End>(confirming: Promise<End>, onIdle: () => void): Promise<End> {
-    const idle = this.readResources.confirming++ === 0 ? setImmediate(onIdle) : undefined;
-    try {
-      return await confirming;
-    } finally {
-      this.readResources.confirming--;
-      clearImmediate(idle);
-    }
   }
 
   /** Runs a read of records with a worst-case memory reservation. {@link hold} reports the actual usage. */

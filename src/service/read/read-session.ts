@@ -18,7 +18,7 @@ import {
 import { lastOf, rangeFrom, resolveRange } from './read-range.js';
 import type { ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
 import type { ReadTargets } from './read-targets.js';
-import { firstRows, mayBeShort, partOfRows, ShortLoad } from './short-read.js';
+import { firstRows, mayBeShort, partOfRows } from './short-read.js';
 import { type ReadParts, StepwiseRead } from './stepwise-read.js';
 
 /** The events that a read returns. */
@@ -31,8 +31,6 @@ interface Selection {
 export class ReadSession {
   private readonly parts: ReadParts;
   private readonly mayBeShort: boolean;
-  /** A load that started before the end of the read was confirmed. */
-  private early: ShortLoad | undefined;
 
   constructor(parts: ReadParts) {
     this.parts = parts;
@@ -48,9 +46,9 @@ export class ReadSession {
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
     if (isLocal) stream.group.expectCommits();
-    const end = isLocal ? this.localEnd : await this.confirmEnd(isWhole && access === undefined);
+    const end = isLocal ? this.localEnd : await this.confirmEnd();
     const { erasureGeneration } = stream;
-    if (this.early === undefined && reader.isDue) await reader.next();
+    if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
     const found = snapshot?.found;
     const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index);
@@ -72,11 +70,7 @@ export class ReadSession {
     reader.patience = plan.tail ? undefined : 'briefly';
     if (selection === undefined || waitsOnceStarted(this.parts)) reader.maxWaitMs = Number.POSITIVE_INFINITY;
     const sending = sink.send(started);
-    if (sending !== undefined) {
-      // No budget accounts for the rows, so they must not wait for a slow reader.
-      this.early = undefined;
-      await sending;
-    }
+    if (sending !== undefined) await sending;
     const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
     try {
       // This function must not await the rows itself, because it would retain them while the reader is stalled.
@@ -96,7 +90,6 @@ export class ReadSession {
       return await this.select(isFromStart ? this.retainedPart(bounds) : bounds);
     } catch (error) {
       if (!startsDespite(error, this.parts)) throw error;
-      this.early = undefined;
       return undefined;
     }
   }
@@ -134,30 +127,19 @@ export class ReadSession {
     return { range: Number.isFinite(plan.last) && !plan.fromNow ? await lastOf(stream, range, plan, reader) : range };
   }
 
-  /** Asks a majority for the end of the stream. That is usually the local end, so a load can start meanwhile. */
-  private confirmEnd(mayLoadEarly: boolean): Promise<CommittedEnd> {
-    const { plan, stream, reader } = this.parts;
-    const { commitIndex } = stream.group;
-    const confirming =
-      plan.consistency === 'confirmed'
-        ? stream.group.confirmReadIndex().then((index) => ({ index, confirmed: true }))
-        : committedEnd(stream);
-    if (!mayLoadEarly) return confirming;
-    return reader.confirm(confirming, () => {
-      this.early = new ShortLoad(stream, this.wholeRange(commitIndex));
-      // A failure matters only if the rows are used.
-      this.early.rows.catch(ignoreFailure);
-    });
+  private confirmEnd(): Promise<CommittedEnd> {
+    const { plan, stream } = this.parts;
+    if (plan.consistency !== 'confirmed') return committedEnd(stream);
+    return stream.group.confirmReadIndex().then((index) => ({ index, confirmed: true }));
   }
 
   private wholeRange(end: LogIndex): ReadRange {
     return rangeFrom(firstPosition(this.parts.stream), this.parts.plan, end);
   }
 
-  private load(range: ReadRange): Promise<EventRows | undefined> {
-    const { early } = this;
-    this.early = undefined;
-    return (early?.covers(range) ? early : new ShortLoad(this.parts.stream, range)).rows;
+  /** Resolves with undefined if the result does not fit in one response or the index cannot provide it. */
+  private load({ filter, last, afterCounter }: ReadRange): Promise<EventRows | undefined> {
+    return this.parts.stream.load(filter, { through: last, afterCounter });
   }
 
   /** Sends the whole result as one part, or else step by step. */

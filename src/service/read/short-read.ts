@@ -1,7 +1,5 @@
-import type { LogIndex } from '../../base/index.js';
-import type { Stream } from '../../stream/index.js';
 import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, splitRows } from '../../wire/index.js';
-import type { ReadPart, ReadPlan, ReadRange } from './read-request.js';
+import type { ReadPart, ReadPlan } from './read-request.js';
 
 /**
  * A read with a lower limit does not use the short path. It usually wants a small part of many matches, so loading them
@@ -15,28 +13,6 @@ export function mayBeShort(plan: ReadPlan): boolean {
   if (items === undefined && namespaces.prefixes.some(({ length }) => length <= 1)) return false;
   if (plan.tail || plan.backwards || plan.hasWhere || plan.latest !== undefined || plan.end !== undefined) return false;
   return plan.limit >= LIMIT_MIN && plan.sinceMs === 0 && !Number.isFinite(plan.untilMs) && !Number.isFinite(plan.last);
-}
-
-/** Fetches the whole result of a read that {@link mayBeShort} from the index, without decoding it. */
-export class ShortLoad {
-  /** Resolves with undefined if the result does not fit in one response or the index cannot provide it. */
-  readonly rows: Promise<EventRows | undefined>;
-  private readonly stream: Stream;
-  private readonly range: ReadRange;
-  private readonly revisionIndex: LogIndex;
-
-  constructor(stream: Stream, range: ReadRange) {
-    this.stream = stream;
-    this.range = range;
-    this.revisionIndex = stream.state.revisionIndex;
-    this.rows = stream.load(range.filter, { through: range.last, afterCounter: range.afterCounter });
-  }
-
-  /** Whether a load of this range would return the same rows if it started now. */
-  covers({ last, afterCounter }: ReadRange): boolean {
-    const { range, stream, revisionIndex } = this;
-    return last === range.last && afterCounter === range.afterCounter && revisionIndex === stream.state.revisionIndex;
-  }
 }
 
 export function firstRows(rows: EventRows, limit: number): EventRows {

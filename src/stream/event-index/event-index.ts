@@ -132,7 +132,6 @@ export class EventIndex {
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
       indexer.markUsed();
-      if (indexer.tree !== undefined && indexer.tree.tail.index < target) indexer.catchUp(indexer.tree);
       while ((indexer.tree?.tail.index ?? -1) < target && !this.isFarBehind && indexer.canUpdate)
         await indexer.update();
       if (waiter !== NO_WAIT && indexer.lag.mustWait(target)) {

@@ -26,7 +26,7 @@ async function start(options: ClientOptions = {}, isLeader = true) {
       await round(consistency);
       return replica.reads.splice(0)[0];
     });
-  return { home, replica, round, spread };
+  return { client, home, replica, round, spread };
 }
 
 test("a read sent to another replica is confirmed by default, and if local, includes the client's writes", async () => {
@@ -34,6 +34,14 @@ test("a read sent to another replica is confirmed by default, and if local, incl
   assert.equal((await spread()).consistency, proto.Consistency.CONFIRMED);
   const local = await spread('local');
   assert.deepEqual([local.consistency, local.spread], [proto.Consistency.LOCAL, { minCounter: 2 }]);
+});
+
+test('a client with few reads in flight sends all of them to its first node', async () => {
+  const { client, replica, spread } = await start();
+  await spread();
+  for (let round = 0; round < 8; round++)
+    await Promise.all(Array.from({ length: 4 }, () => textsOf(client.read({ glob: '/a' }))));
+  assert.deepEqual(replica.reads, []);
 });
 
 test('if a replica refuses a read, the first node serves it and the replica is avoided', async () => {

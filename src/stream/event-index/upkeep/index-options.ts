@@ -1,7 +1,6 @@
 import type { LogIndex } from '../../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
-import type { LogRecord } from '../../../wire/index.js';
 import type { CountedLog } from '../../added-tags/events-at.js';
 import type { IndexFormat } from '../keys/posting.js';
 import type { IndexBudget } from '../tree/budget.js';
@@ -17,8 +16,6 @@ export interface IndexedLog extends CountedLog, Leadership {
   readonly storedBytes: number;
   /** The erased events that the index may still hold. */
   readonly redaction: () => CurrentRedaction;
-  /** @internal See `RaftGroup.readCached`. */
-  readCached(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined;
   readonly state: {
     readonly appliedIndex: LogIndex;
     readonly appliedBytes: number;

@@ -1,5 +1,5 @@
 import { runSliced } from '../../../async/index.js';
-import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
+import { FlotillaError, LIMITS, logIndex, type Work } from '../../../base/index.js';
 import type { Timer } from '../../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../wire/index.js';
 import { LinkReader } from '../../added-tags/link-reader.js';
@@ -300,24 +300,6 @@ export class Indexer implements BudgetUser {
     this.startDueTasks();
   }
 
-  /**
-   * Adds the missing records at once if they are few, small and cached, as they are for a load between two commands. A
-   * task would cost more than the indexing.
-   */
-  catchUp(tree: IndexTree): void {
-    if (this.tasks.has('update') || !this.canUpdate) return;
-    const { log } = this;
-    const records = log.readCached(logIndex(tree.tail.index + 1), log.state.appliedIndex, CATCH_UP_BYTES);
-    if (records === undefined || this.links.lastIndex > tree.tail.index) return;
-    try {
-      finish(this.adding(tree, records));
-      if (!this.isBehind) this.debtBytes = 0;
-    } catch (error) {
-      this.fail(error);
-    }
-    this.onChanged();
-  }
-
   /** Opens the index, or adds the next records to it. */
   update(): Promise<void> {
     const { tree } = this;
@@ -445,5 +427,3 @@ export class Indexer implements BudgetUser {
 function purgeDelayed(reason: string): FlotillaError {
   return new FlotillaError('NOT_READY', `cannot purge the index yet: ${reason}`);
 }
-
-const CATCH_UP_BYTES = 8 * 1024;
