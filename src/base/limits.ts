@@ -238,9 +238,11 @@ export const LIMITS = {
   readEventOverheadBytes: 64,
   /** A larger batch is sent as plain events in several messages, which keeps a reader's unread data small. */
   readWholeBatchBytes: 2 * MiB,
-  /** Messages that a node caches for tails with the same filter, and the events per message. */
-  sharedTailSteps: 16,
-  sharedTailEvents: 2048,
+  /** Consumers that have caught up share the decoding of records up to these sizes, and read larger ones themselves. */
+  matchedRecordBytes: 256 * KiB,
+  matchedRecordEvents: 2048,
+  /** The memory of the matches that a node keeps for consumers that have not read them yet. */
+  unreadMatchesBytes: 16 * MiB,
 
   /** The most recent id ranges that an import remembers, to map parents to their new ids. */
   importedStretches: 262_144,

@@ -275,6 +275,8 @@ export interface Clock {
   readonly isExact?: boolean | undefined;
   /** A separate clock for retries, schedules and retention, which a test can advance without disturbing Raft. */
   readonly streamClock?: Clock | undefined;
+  /** @internal Whether the event loop has had little time to spare recently. Absent if the time is simulated. */
+  readonly isBusy?: (() => boolean) | undefined;
   /** Monotonic time in milliseconds, for measuring timeouts. */
   nowMs(): number;
   /** This machine's wall clock, in Unix milliseconds. It may be wrong, so decisions use `GroupTime` instead. */

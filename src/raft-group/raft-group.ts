@@ -10,7 +10,7 @@ import {
 } from '../base/index.js';
 import { type Command, type Proposed, type StateMachine, traitsOf } from '../machine/index.js';
 import type { AppendResult, DiskPressure, Message, RaftCore, Role, SpaceNeed } from '../raft/index.js';
-import { type Checkpoint, type LogRecord, type LogTail, type Membership, plainSizeOf } from '../wire/index.js';
+import type { Checkpoint, LogRecord, LogTail, Membership } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { EarlyBlanks } from './log/early-blanks.js';
@@ -261,19 +261,14 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return records instanceof Promise ? records.then((read) => redaction.apply(read)) : redaction.apply(records);
   }
 
-  /**
-   * Returns a range of committed records if all are cached, hold no hidden event, and fit into `maxBytes` after
-   * decompression.
-   * @internal
-   */
-  readCached(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined {
+  /** @internal Returns a committed record if it is cached and holds no hidden event. */
+  cachedRecordAt(index: LogIndex): LogRecord | undefined {
     const { log, core } = this.parts;
     const redaction = this.redaction();
-    if (this.stopped || from <= log.begin.index || redaction instanceof Promise) return undefined;
-    if (redaction !== undefined && from <= redaction.through) return undefined;
-    const records = to > core.commitIndex ? undefined : log.hot(from, to, maxBytes);
-    if (records?.length !== to - from + 1 || records.some(this.earlyBlanks.areIn)) return undefined;
-    return records.reduce((sum, record) => sum + plainSizeOf(record), 0) > maxBytes ? undefined : records;
+    if (this.stopped || index <= log.begin.index || index > core.commitIndex) return undefined;
+    if (redaction instanceof Promise || (redaction !== undefined && index <= redaction.through)) return undefined;
+    const record = log.hot(index, index, 1)?.[0];
+    return record === undefined || this.earlyBlanks.areIn(record) ? undefined : record;
   }
 
   /** Like {@link read}, but the records may still hold erased events. */

@@ -25,6 +25,8 @@ export { mayQuoteEvents } from './erasure/quoting-records.js';
 export { FORWARDABLE, IndexNotReady, needsIndex, type Search } from './event-index/index.js';
 export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
+export type { MatchStep } from './matching/matches.js';
+export type { Subscription } from './matching/subscription.js';
 export { onlyNames } from './namespace-search.js';
 export * from './ports.js';
 export type { FailureInfo, ProjectionHealth, RunningBatch } from './projections/projection-monitor.js';

@@ -9,6 +9,7 @@ import type { GroupMemory } from './consumers/group-memory.js';
 import type { Erasure } from './erasure/erasure.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { ListenerBuffer } from './listener-buffer.js';
+import type { MatchMemory } from './matching/match-memory.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
 
 /** The Raft group of the stream `default`. Group 0 is reserved for the cluster state. */
@@ -74,6 +75,8 @@ export interface StreamsBudget {
    */
   readonly purges: Semaphore;
   readonly listenerBuffer: ListenerBuffer;
+  /** @internal */
+  readonly matches: MatchMemory;
 }
 
 export interface StreamOptions {

@@ -7,6 +7,7 @@ import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '
 import { GroupMemory } from './consumers/group-memory.js';
 import { IndexBudget } from './event-index/index.js';
 import { ListenerBuffer } from './listener-buffer.js';
+import { MatchMemory } from './matching/match-memory.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
 import { Stream } from './stream.js';
 import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './stream-group.js';
@@ -51,6 +52,7 @@ export class StreamHost {
       countingReads: new Semaphore(LIMITS.backlogReads),
       purges: new Semaphore(1),
       listenerBuffer: new ListenerBuffer(),
+      matches: new MatchMemory(),
     };
   }
 

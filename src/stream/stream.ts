@@ -78,6 +78,7 @@ import { KeyLookup } from './key-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
+import { CommitMatcher } from './matching/commit-matcher.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { OvertakenLookups } from './overtaken-lookups.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
@@ -117,6 +118,8 @@ export class Stream {
   readonly group: StreamGroup;
   /** Lets tail reads wait for new commits. */
   readonly commitWaiters: CommitWaiters;
+  /** @internal */
+  readonly matcher: CommitMatcher;
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
@@ -166,19 +169,21 @@ export class Stream {
     const index = new EventIndex({ budget: budget.index, clock, observer, onFatal, ...indexed });
     this.index = index;
     this.events = new EventLookup(group, index);
+    const matcher = new CommitMatcher(options);
+    this.matcher = matcher;
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
     this.projections = new Projections(options);
     this.deferred = new DeferredProgress(clock);
     const { projections, deferred } = this;
     const append = this.settle.bind(this);
-    this.checkpoints = new CheckpointCommitter({ group, clock, projections, deferred, append });
+    this.checkpoints = new CheckpointCommitter({ group, clock, projections, deferred, matcher, append });
     this.projectionMonitor = new ProjectionMonitor(options, index, projections, this.checkpoints);
     const erasedKeys = new ErasedKeys();
     this.conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
     this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
     this.keys = new KeyLookup({ group, index, slices });
     this.checks = new EventChecks({ group, slices });
-    const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred }, append);
+    const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();
@@ -187,7 +192,7 @@ export class Stream {
     const subscribers = new Subscribers(group);
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
-    this.commitWaiters = new CommitWaiters(options);
+    this.commitWaiters = new CommitWaiters(options, () => matcher.wakeAll());
     const appendUpdate: AppendUpdate = (schedule, body) =>
       this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command));
     this.recurring = new RecurringSchedules(options, this.checks, appendUpdate);
@@ -207,7 +212,7 @@ export class Stream {
     this.tagger = new Tagger({ group, index, slices, eraser: this.eraser });
     const purger = new Purger(options, hidden, index);
     this.purge = purger;
-    this.listen([purger, index, scheduler, this.recurring, retention, consumers, webhooks, subscribers]);
+    this.listen([purger, index, matcher, scheduler, this.recurring, retention, consumers, webhooks, subscribers]);
   }
 
   /** Notifies the stream's parts, in this order, after each turn of the Raft group and when it stops. */

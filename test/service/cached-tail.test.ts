@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { planRead, type ReadPart } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { packBody } from '../../src/wire/index.js';
 import { eventsIn, streamOf } from './read-fixture.js';
 
@@ -22,7 +21,6 @@ test('a tail gets small batches from the cache, in order with partial batches an
     plan: planRead({ stream: '', tail: true, packed: true, filter: { globs: ['/a'] } }, stream),
     sink: { send, whenOpen: () => blocked },
     reader: new Reader(resources, stop.signal),
-    tails: new SharedTails(),
     onSent: () => undefined,
   }).run();
   const append = async (...namespaces: string[]): Promise<void> => {

@@ -3,7 +3,6 @@ import type { ReadPart } from '../../src/service/read/read-request.js';
 import { planRead, type ReadRequest } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
@@ -84,7 +83,6 @@ export async function readWith(
       whenOpen,
     },
     reader: new Reader(readResources, stop.signal),
-    tails: new SharedTails(),
     onSent: () => undefined,
   });
   const running = session.run();

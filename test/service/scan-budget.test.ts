@@ -5,7 +5,6 @@ import { LIMITS } from '../../src/base/index.js';
 import { planRead } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { until } from '../support/until.js';
 import { readWith, streamOf } from './read-fixture.js';
 
@@ -35,7 +34,7 @@ async function stuckScans(context: TestContext, request: object) {
     stream,
   );
   const scans = Array.from({ length: SCANS }, () => {
-    const parts = { stream, plan, sink: { send: () => undefined }, tails: new SharedTails(), onSent: () => undefined };
+    const parts = { stream, plan, sink: { send: () => undefined }, onSent: () => undefined };
     return new ReadSession({ ...parts, reader: new Reader(resources, AbortSignal.any([gone.signal])) }).run();
   });
   const outcomes = Promise.all(scans.map((scan) => scan.catch(({ code }) => code)));

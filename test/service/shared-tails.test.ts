@@ -6,7 +6,6 @@ import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
 import { planRead } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { packBody } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 import { streamOf } from './read-fixture.js';
@@ -24,14 +23,13 @@ interface TailOptions {
  */
 async function tailedStream(context: TestContext) {
   const { cluster, stream } = await streamOf([], 2 ** 24);
-  const [tails, readResources] = [new SharedTails(), new ReadResources()];
+  const readResources = new ReadResources();
   const tail = ({ globs, scope, onEvents = () => undefined, whenOpen = () => undefined }: TailOptions = {}) => {
     const arrays: (readonly Event[])[] = [];
     const stop = new AbortController();
     const within = scope && { ...compileNamespaces({ globs: scope }), globs: scope };
     const session = new ReadSession({
       stream,
-      tails,
       plan: planRead({ stream: '', consistency: 'local', tail: true, filter: { globs } }, stream, within),
       reader: new Reader(readResources, stop.signal),
       sink: { send: (part) => (part.kind === 'events' && arrays.push(part.events) ? onEvents() : undefined), whenOpen },
@@ -45,7 +43,10 @@ async function tailedStream(context: TestContext) {
     context.after(leave);
     const hasAll = async (isWanted = (_: number) => true): Promise<void> => {
       const expected = Array.from({ length: stream.state.nextCounter - 1 }, (_, at) => at + 1).filter(isWanted);
-      await until('a tail has all events', () => arrays.flat().length >= expected.length);
+      await until('a tail has all events', async () => {
+        if (arrays.flat().length < expected.length) await cluster.advance(10);
+        return arrays.flat().length >= expected.length;
+      });
       assert.deepEqual(
         arrays.flat().map(({ id }) => id.counter),
         expected,
@@ -82,7 +83,7 @@ test('no tail misses an event when tails join, stall or leave, or events are lar
   });
   const stalled = tail({ onEvents: () => taken });
   const others = many(tail);
-  for (let round = 1; round <= 3 * LIMITS.sharedTailSteps; round++) {
+  for (let round = 1; round <= 48; round++) {
     await append(round % 10 === 0 ? 2 * LIMITS.readResponseBytes : 1);
     others.push(tail());
     await others.shift()?.leave();

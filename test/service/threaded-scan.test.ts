@@ -5,7 +5,6 @@ import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '..
 import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import {
   compressBody,
@@ -86,7 +85,6 @@ async function read(stream: Stream, request: Read, threads?: ScanThreads): Promi
       encoded: takesEncoded ? { format: 'ndjson', send: ({ bytes }) => add(Buffer.from(bytes).toString()) } : undefined,
     },
     reader: new Reader(new ReadResources(threads), new AbortController().signal),
-    tails: new SharedTails(),
     onSent: (count) => {
       result.count += count;
     },

@@ -190,7 +190,8 @@ test('a batch gets its receipt if retention removes it while its dead letters ar
 test('a consumer group continues if retention removes the record at its cursor but no unread event', async (t) => {
   const { cluster, stream, append, keepFrom } = await leaderWithEvents(t, '/a', '/a');
   const { group, budget } = stream['options'];
-  const feed = new GroupFeed({ group, index: stream.index, slices: budget.slices }, groupAt(0));
+  const waking = { matcher: stream.matcher, onWake: () => undefined, isAwaited: () => false };
+  const feed = new GroupFeed({ group, index: stream.index, slices: budget.slices }, groupAt(0), waking);
   const terms = { quota: () => Number.POSITIVE_INFINITY, isDeferred: () => false, onSettled: () => undefined };
   const read = async () => (await Promise.all([feed.read(terms), cluster.settle()]))[0];
   assert.equal((await read()).length, 2);

@@ -4,6 +4,7 @@ import type { Clock, Timer } from '../../raft-group/index.js';
 export class ScopedClock implements Clock {
   readonly isExact: boolean | undefined;
   readonly streamClock: ScopedClock | undefined;
+  readonly isBusy: Clock['isBusy'];
   private readonly clock: Clock;
   private readonly onError: (error: unknown) => void;
   private readonly timers = new Set<Timer>();
@@ -12,6 +13,7 @@ export class ScopedClock implements Clock {
   constructor(clock: Clock, onError: (error: unknown) => void) {
     this.clock = clock;
     this.isExact = clock.isExact;
+    this.isBusy = clock.isBusy;
     this.streamClock = clock.streamClock && new ScopedClock(clock.streamClock, onError);
     this.onError = onError;
   }

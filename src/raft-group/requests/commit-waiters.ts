@@ -26,21 +26,28 @@ export class CommitWaiters {
   private readonly deadline: Deadline;
   private leadership: 'known' | 'missed' | 'gone' = 'known';
 
-  constructor(options: CommitWaitersOptions) {
+  /** `onLeaderless` is called when readers that wait elsewhere must call {@link requireLeader}. */
+  constructor(options: CommitWaitersOptions, onLeaderless?: () => void) {
     this.options = options;
     this.waiters = new IndexWaiters(options.group.commitIndex);
     this.deadline = options.deadlines.add(() => {
       this.leadership = 'gone';
       this.waiters.rejectAll(leaderless());
+      onLeaderless?.();
     });
     options.group.listen({ turned: () => this.onTurn(), stopped: () => this.stop() });
   }
 
   /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
   async reached(index: LogIndex, signal: AbortSignal): Promise<void> {
-    if (this.leadership === 'gone' && index > this.waiters.index) throw leaderless();
+    if (index > this.waiters.index) this.requireLeader();
     this.options.group.expectCommits();
     await this.waiters.reached(index, signal);
+  }
+
+  /** @internal Throws NO_LEADER if a reader must not wait on this node. */
+  requireLeader(): void {
+    if (this.leadership === 'gone') throw leaderless();
   }
 
   /** Called after every turn of the Raft group. */

@@ -167,6 +167,7 @@ export class ReadChunks {
 
   /** Like {@link flush}, but sends the given array without copying it. Requires that nothing is collected. */
   sendWhole(events: readonly Event[], bytes: number): Promise<void> | undefined {
+    this.remaining -= events.length;
     this.lastCounter = events.at(-1)?.id.counter;
     this.sentCounter = this.lastCounter;
     this.onSent(events.length, bytes);

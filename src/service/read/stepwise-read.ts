@@ -1,16 +1,15 @@
 import { runSliced } from '../../async/index.js';
-import { advanced, FlotillaError, finish, ignoreFailure, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import { hasRetention } from '../../machine/stream/index.js';
-import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
+import type { LogMatches, Search, Stream } from '../../stream/index.js';
 import { type LogRecord, selectByNamespaces } from '../../wire/index.js';
 import type { LatestEvents } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
-import { keptFrom, lastCounterAt } from './read-position.js';
+import { keptFrom } from './read-position.js';
 import { batchesIn, eventsIn, isScan, selecting, stepBack } from './read-range.js';
 import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
 import { memoryOf, type Reader } from './read-resources.js';
-import type { FanOut, SharedTails } from './shared-tails.js';
+import { Tail } from './tail.js';
 import { ThreadedScan } from './threaded-scan.js';
 
 export interface ReadParts {
@@ -18,7 +17,6 @@ export interface ReadParts {
   readonly plan: ReadPlan;
   readonly sink: ReadSink;
   readonly reader: Reader;
-  readonly tails: SharedTails;
   readonly onSent: (events: number, bytes: number) => void;
 }
 
@@ -28,26 +26,22 @@ export class StepwiseRead {
   private readonly plan: ReadPlan;
   private readonly sink: ReadSink;
   private readonly reader: Reader;
-  private readonly tails: SharedTails;
   private readonly chunks: ReadChunks;
   private readonly matching: Search;
   /** Undefined if the read neither evaluates `where` nor encodes plain events. */
   private readonly threaded: ThreadedScan | undefined;
   /** The index of the record that holds the first unsent event. */
   private at = logIndex(0);
-  /** The counter of the last checkpoint that was sent. */
-  private checkpoint = 0;
   /** The bytes processed since the last check of the time slice. */
   private worked = 0;
   /** The last applied erasure when the current step began. */
   private erasureIndex = 0;
 
-  constructor({ stream, plan, sink, reader, tails, onSent }: ReadParts) {
+  constructor({ stream, plan, sink, reader, onSent }: ReadParts) {
     this.stream = stream;
     this.plan = plan;
     this.sink = sink;
     this.reader = reader;
-    this.tails = tails;
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
     this.matching = stream.search(plan.filter, { backwards: plan.backwards, limit: plan.limit, slices: reader });
     if (!plan.hasWhere && (plan.packed || sink.encoded === undefined)) return;
@@ -77,18 +71,13 @@ export class StepwiseRead {
     else if (plan.backwards) await this.sendBackwards(range);
     else next = await this.sendThrough(range, range.first, range.last);
     if (!plan.tail || this.chunks.isDone) return;
-    const follow = async (listener?: Listener): Promise<void> => {
-      await this.sink.send({ kind: 'caught-up' });
-      const run = (fanOut?: FanOut): Promise<void> => this.follow(range, next, listener, fanOut);
-      const isEndless = plan.limit === Number.POSITIVE_INFINITY && plan.projectionEpoch === undefined;
-      const canShare = !plan.packed && plan.sinceMs === 0 && isEndless;
-      await (canShare ? this.tails.with(this.stream, plan.filterKey(), plan.filter, run) : run());
-    };
-    await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
+    const { stream, sink, reader, chunks } = this;
+    const search = (first: LogIndex, last: LogIndex): Promise<LogIndex> => this.sendThrough(range, first, last);
+    await new Tail({ stream, plan, sink, reader, chunks, range, search }).follow(next);
   }
 
   /** Sends the committed records from `first` through `last`. Returns the index after the last one sent. */
-  private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
+  private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex): Promise<LogIndex> {
     const { projectionEpoch } = this.plan;
     if (projectionEpoch !== undefined) await this.stream.projections.requireEpoch(projectionEpoch, last);
     let next = first;
@@ -96,16 +85,10 @@ export class StepwiseRead {
       this.reader.requireConnected();
       if (this.reader.isDue) await this.reader.next();
       const rest = this.restOf(range);
-      // Only a search applies added tags.
-      const isAsStored = next > this.stream.index.links.lastIndex;
-      const cached = isAsStored ? this.sendCached(rest, next, last) : undefined;
-      if (cached !== undefined) return cached;
       this.erasureIndex = this.stream.state.erasureIndex;
       next = await keptFrom(this.stream, next, rest.afterCounter);
       if (next > last) break;
-      const shared =
-        isAsStored && fanOut?.isWorthwhile === true ? await this.sendShared(rest, next, fanOut) : undefined;
-      next = shared ?? (await this.untilStalled(() => this.sendSome(rest, next, last)));
+      next = await this.untilStalled(() => this.sendSome(rest, next, last));
     }
     return next;
   }
@@ -113,20 +96,6 @@ export class StepwiseRead {
   /** An erasure also hides expired events, so a step that it overlaps must check retention again. */
   private get isErasureNew(): boolean {
     return this.stream.state.erasureIndex !== this.erasureIndex;
-  }
-
-  /** Sends one step shared with other tails. Returns the next index, or undefined if no shared step applies. */
-  private async sendShared(range: ReadRange, from: LogIndex, fanOut: FanOut): Promise<LogIndex | undefined> {
-    const step = await fanOut.stepFrom(from, this.reader);
-    await this.tails.turn();
-    if (this.reader.isDue) await this.reader.next();
-    if (step === undefined || this.isErasureNew) return undefined;
-    const { events, bytes, next } = step;
-    const [first] = events;
-    if (first === undefined) return next;
-    if (first.id.counter <= range.afterCounter) return undefined;
-    // Do not await here, because a stalled reader would keep the step in memory.
-    return this.sink.whenOpen?.()?.then(() => from) ?? this.chunks.sendWhole(events, bytes)?.then(() => next) ?? next;
   }
 
   /** Sends one step and returns the next index. */
@@ -203,83 +172,6 @@ export class StepwiseRead {
       });
       latest.putBack(taken.slice(taken.indexOf(chunks.lastCounter ?? 0) + 1));
     }
-  }
-
-  private async follow(range: ReadRange, first: LogIndex, listener?: Listener, fanOut?: FanOut): Promise<void> {
-    const { plan, stream, reader } = this;
-    let next = first;
-    while (!this.chunks.isDone) {
-      const stored =
-        plan.consistency === 'local'
-          ? stream.group.waitCommitted(next, reader.signal)
-          : stream.commitWaiters.reached(next, reader.signal);
-      if (plan.checkpoints && hasRetention(stream.state.settings)) {
-        const last = logIndex(next - 1);
-        // The last record may be a retention command that is not applied yet, and no other record may follow it.
-        await Promise.race([stored, stream.group.state.reached(last)]);
-        await this.sendCheckpoint(range, last);
-      }
-      if (listener !== undefined) await this.listen(listener, stored);
-      await stored;
-      reader.caughtUp();
-      const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
-      if (!this.chunks.isDone) next = advanced(next, behind, 'a tail');
-    }
-  }
-
-  /**
-   * Sends a small commit to a tail that has caught up, which takes neither time slices nor reserved memory. Returns the
-   * next index. Returns undefined, and sends nothing, unless the tail gets whole batches from the cache.
-   */
-  private sendCached(range: ReadRange, first: LogIndex, last: LogIndex): LogIndex | Promise<LogIndex> | undefined {
-    const { plan, stream, chunks } = this;
-    if (!plan.tail || !plan.packed || plan.hasWhere || Number.isFinite(plan.limit)) return undefined;
-    if (first <= stream.first.index + 1) return undefined;
-    const records = stream.group.readCached(first, last, BYTES_AT_ONCE);
-    if (records === undefined) return undefined;
-    const batches: StoredBatch[] = [];
-    for (const record of records)
-      for (const batch of batchesIn(range, record)) {
-        const selection = finish(selecting(range, batch));
-        if (selection === 'all') batches.push(batch);
-        else if (selection !== 'none') return undefined;
-      }
-    const next = logIndex(last + 1);
-    if (batches.length === 0) return next;
-    const open = this.sink.whenOpen?.();
-    open?.catch(ignoreFailure);
-    if (open !== undefined) return undefined;
-    return chunks.sendBatches(batches)?.then(() => next) ?? next;
-  }
-
-  /**
-   * Reports a tail's progress whenever its last known position is in the older half of the retained events. Otherwise,
-   * a tail that matches few events could not resume on another node after retention removed its last match.
-   */
-  private async sendCheckpoint(range: ReadRange, last: LogIndex): Promise<void> {
-    const { stream } = this;
-    const { group } = stream;
-    const known = Math.max(this.restOf(range).afterCounter, this.checkpoint);
-    const { ancestry, lastCounter } = stream.state;
-    const isRecent =
-      2 * ancestry.count(known + 1, lastCounter) <= ancestry.count(stream.first.firstCounter, lastCounter);
-    if (isRecent || last < group.begin.index) return;
-    const passed = await lastCounterAt(stream, last);
-    if (passed <= known) return;
-    this.checkpoint = passed;
-    const found = await stream.events.locate(passed);
-    // The end of a gap is no position to resume from.
-    if (found === undefined && passed >= stream.first.firstCounter) return;
-    // The id of the last removed event is accepted with any actor.
-    const id = found?.id ?? { counter: passed, actor: group.self };
-    await this.sink.send({ kind: 'checkpoint', id });
-  }
-
-  /** Sends non-durable events until the next record is committed. */
-  private async listen(listener: Listener, stored: Promise<void>): Promise<void> {
-    const { sink } = this;
-    for await (const heard of listener.until(stored, () => sink.whenOpen?.()))
-      await sink.send({ kind: 'non-durable', ...heard });
   }
 
   private sendMatches(range: ReadRange, found: LogMatches): Promise<void> {

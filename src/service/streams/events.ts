@@ -29,7 +29,6 @@ import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadReq
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { ReadSession } from '../read/read-session.js';
 import { ReadSpreading } from '../read/read-targets.js';
-import { SharedTails } from '../read/shared-tails.js';
 import { type OnSubscribed, observeTails } from '../read/subscriptions.js';
 import type {
   Call,
@@ -95,7 +94,6 @@ export class EventUseCases {
   /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
   readonly readInto: StreamingCall<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
-  private readonly tails = new SharedTails();
   private readonly spreading: ReadSpreading;
   private readonly nonDurable: NonDurableEvents;
   private readonly openAtLeader: Call<ProducerName, OpenedAs>;
@@ -245,10 +243,10 @@ export class EventUseCases {
             scope,
             this.options.view,
           );
-    const { tails, onSent } = this;
+    const { onSent } = this;
     const send = (chosen: ReadPlan, ended: AbortSignal): Promise<void> => {
       const reader = new Reader(readResources, ended);
-      return new ReadSession({ stream, plan: chosen, sink, reader, tails, onSent }).run(snapshot, targets);
+      return new ReadSession({ stream, plan: chosen, sink, reader, onSent }).run(snapshot, targets);
     };
     readResources.enter(caller);
     metrics.readStreams.inc();

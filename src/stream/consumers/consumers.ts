@@ -21,6 +21,7 @@ import {
 import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../deferred-progress.js';
 import type { EventIndex } from '../event-index/index.js';
+import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
@@ -32,6 +33,7 @@ import { type NewKinds, PassedEvents } from './passed-events.js';
 import type { AppendProgress } from './progress-committer.js';
 import type { PullConsumer, PullLimits } from './pull-consumer.js';
 import type { Runner, RunnerStats } from './runner.js';
+import { RunningGroups } from './running-groups.js';
 import type { CountedLog } from './tally.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
@@ -60,11 +62,12 @@ export class Consumers {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
     readonly deferred: DeferredProgress;
+    /** @internal */
+    readonly matcher: CommitMatcher;
   };
   private readonly append: AppendProgress;
   private readonly groups = new Map<string, LocalGroup>();
-  /** The consumer groups that have a runner, so that idle ones add no work to each turn. */
-  private readonly running = new Set<LocalGroup>();
+  private readonly running: RunningGroups;
   /** When this node became the leader. Undefined on a follower. */
   private electedMs: number | undefined;
   private runs = 0;
@@ -76,11 +79,12 @@ export class Consumers {
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
     this.append = append;
+    this.running = new RunningGroups(options);
   }
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
   get hasDeliveries(): boolean {
-    return [...this.running].some(({ runner }) => runner?.hasDeliveries);
+    return [...this.running.all].some(({ runner }) => runner?.hasDeliveries);
   }
 
   /** @internal Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
@@ -179,7 +183,8 @@ export class Consumers {
       log: this.log,
       append: (...entry) => this.append(...entry),
       electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
-      onStopped: () => this.running.delete(local),
+      onAhead: this.running.schedulePositions,
+      onStopped: () => this.running.all.delete(local),
     });
     this.groups.set(name, local);
     return local;
@@ -382,6 +387,8 @@ export class Consumers {
 
   /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
   pull(name: string, terms: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
+    // A pull without a wait must get the events that were appended before it.
+    this.options.matcher.hurry();
     return this.pullConsumer(name).pull(terms, signal);
   }
 
@@ -402,18 +409,17 @@ export class Consumers {
       this.electedMs = isLeader ? this.options.clock.nowMs() : undefined;
       this.prune();
     }
-    if (this.running.size > 0) for (const local of this.running) local.onTurn();
+    this.running.onTurn();
   }
 
   stop(): void {
-    const reason = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node');
-    for (const { runner } of this.running) runner?.stop(reason);
+    this.running.stop(new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node'));
   }
 
   private startRunner(state: ConsumerGroup): Runner {
     const local = this.localOf(state);
     const runner = local.startRunner(state, ++this.runs);
-    this.running.add(local);
+    this.running.all.add(local);
     return runner;
   }
 }

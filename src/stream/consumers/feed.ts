@@ -3,12 +3,14 @@ import { advanced, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import { Search } from '../event-index/index.js';
-import type { LogMatches } from '../ports.js';
+import type { CommitMatcher } from '../matching/commit-matcher.js';
+import type { Match, MatchStep } from '../matching/matches.js';
+import type { Subscription } from '../matching/subscription.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, indexFrom, isOvertaken } from '../stream-group.js';
 import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
-import { openFilter, selectedAs } from './selected.js';
+import { openFilter, selectedAs, viewed } from './selected.js';
 
 export interface GroupFeedOptions {
   /**
@@ -21,8 +23,13 @@ export interface GroupFeedOptions {
   onSettled(event: Event): void;
 }
 
-/** Filtering this much cached log costs less than a search. */
-const UNSEARCHED_BYTES = 8 * 1024;
+export interface FeedWaking {
+  readonly matcher: Pick<CommitMatcher, 'subscribe'>;
+  /** Called when {@link GroupFeed.hasMore} becomes true. */
+  readonly onWake: () => void;
+  /** Whether an earlier job with the event's ordering key is unsettled. */
+  readonly isAwaited: (event: Event) => boolean;
+}
 
 /** Reads a consumer group's unsettled events once, in stream order. */
 export class GroupFeed {
@@ -32,18 +39,42 @@ export class GroupFeed {
   private readonly settled: readonly CounterRange[];
   private readonly filter: GroupFilter;
   private readonly matching: Search;
-  private next: LogIndex | undefined;
+  private readonly subscription: Subscription;
+  /** Whether the subscription has the record of the first unread event, instead of an earlier one. */
+  private isLocated = false;
+  /** Ends the subscription. */
+  readonly close: () => void;
 
-  constructor(log: ScannedLog, group: ConsumerGroup) {
+  constructor(log: ScannedLog, group: ConsumerGroup, { matcher, onWake, isAwaited }: FeedWaking) {
     this.log = log;
     this.settled = group.settled;
-    this.filter = openFilter(group);
-    this.matching = new Search(log.index, this.filter, { slices: log.slices });
+    const filter = openFilter(group);
+    this.filter = filter;
+    this.matching = new Search(log.index, filter, { slices: log.slices });
     this.through = group.position;
+    const isUrgent = ({ events }: Match): boolean =>
+      events.some((stored) => {
+        const event = viewed(stored, filter);
+        return event !== undefined && isAwaited(event);
+      });
+    // The ledger and the progress apply after the matching, so they are not part of the key.
+    const key = `group ${JSON.stringify(group.settings.filter)}`;
+    const terms = { key, filter, next: logIndex(0), follows: 'applied', onWake, isUrgent } as const;
+    ({ subscription: this.subscription, unsubscribe: this.close } = matcher.subscribe(terms));
   }
 
+  /** False while the feed sleeps until a record matches. */
   get hasMore(): boolean {
-    return this.through < this.log.group.state.machine.lastCounter;
+    return this.subscription.isAwake;
+  }
+
+  /** Moves {@link through} past the events that did not match while the feed slept. Do not call it during a read. */
+  skipUnmatched(): void {
+    const { group } = this.log;
+    const { next, last } = this.subscription;
+    const { lastCounter, ancestry } = group.state.machine;
+    const unread = next > last ? lastCounter + 1 : group.cachedRecordAt(next)?.firstCounter;
+    if (unread !== undefined) this.through = Math.max(this.through, ancestry.lastThrough(unread - 1));
   }
 
   /** Whether some unread events are already settled. */
@@ -60,12 +91,20 @@ export class GroupFeed {
    * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
    */
   async read(terms: GroupFeedOptions): Promise<OpenEvent[]> {
+    const { subscription } = this;
     const { group } = this.log;
     const { firstCounter, index } = firstOf(group);
+    this.skipUnmatched();
+    if (this.through >= group.state.machine.lastCounter) {
+      this.isLocated = true;
+      subscription.passed(logIndex(subscription.last + 1));
+      return [];
+    }
     try {
-      if (this.next === undefined || this.next <= index) this.next = await indexFrom(group, this.through + 1);
-      if (this.next === undefined || firstOf(group).firstCounter > this.through + 1) return [];
-      return await this.readFrom(this.next, terms);
+      let from: LogIndex | undefined = subscription.next;
+      if (!this.isLocated || from <= index) from = await indexFrom(group, this.through + 1);
+      if (from === undefined || firstOf(group).firstCounter > this.through + 1) return [];
+      return await this.readFrom(logIndex(Math.max(from, subscription.next)), terms);
     } catch (error) {
       if (!isOvertaken(error, group, firstCounter)) throw error;
       return [];
@@ -73,13 +112,6 @@ export class GroupFeed {
   }
 
   private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
-    const { appliedIndex, machine } = this.log.group.state;
-    const end = machine.lastCounter;
-    const records = from <= appliedIndex ? this.log.group.readCached(from, appliedIndex, UNSEARCHED_BYTES) : undefined;
-    const found: LogMatches =
-      records === undefined
-        ? await this.matching.next(from, appliedIndex)
-        : { kind: 'records', records, through: appliedIndex };
     const copier = new EventCopier();
     const events: OpenEvent[] = [];
     let bytes = 0;
@@ -94,15 +126,38 @@ export class GroupFeed {
         events.push(open);
       }
     };
-    await runSliced(this.log.slices, selectedAs(keep, found, this.filter, this.through));
-    if (firstLeft === undefined) {
-      this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
-      this.through =
-        found.through === appliedIndex ? end : Math.max(this.through, lastCounterOf(found, machine.ancestry));
-    } else {
-      this.next = undefined;
-      this.through = firstLeft - 1;
-    }
+    const step = from === this.subscription.next ? this.subscription.peek() : undefined;
+    const { next, through } = step === undefined ? await this.search(from, keep) : this.select(step, keep);
+    this.isLocated = firstLeft === undefined;
+    this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
+    if (this.isLocated) this.subscription.passed(next);
+    this.skipUnmatched();
     return events;
   }
+
+  private async search(from: LogIndex, keep: (event: Event) => void): Promise<ReadEnd> {
+    const { appliedIndex, machine } = this.log.group.state;
+    const end = machine.lastCounter;
+    const found = await this.matching.next(from, appliedIndex);
+    await runSliced(this.log.slices, selectedAs(keep, found, this.filter, this.through));
+    return {
+      next: advanced(from, logIndex(found.through + 1), 'feeding a group'),
+      through: found.through === appliedIndex ? end : lastCounterOf(found, machine.ancestry),
+    };
+  }
+
+  private select(step: MatchStep, keep: (event: Event) => void): ReadEnd {
+    const { events } = step.decode();
+    for (const stored of events) {
+      const event = stored.id.counter > this.through ? viewed(stored, this.filter) : undefined;
+      if (event !== undefined) keep(event);
+    }
+    return { next: step.next, through: events.at(-1)?.id.counter ?? 0 };
+  }
+}
+
+/** The record after a read, and the counter up to which the read has returned every match. */
+interface ReadEnd {
+  readonly next: LogIndex;
+  readonly through: number;
 }

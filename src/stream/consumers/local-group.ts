@@ -14,13 +14,15 @@ import { GroupShare } from './group-memory.js';
 import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
 import { RateWindow } from './rate-window.js';
-import { changedGroup, Runner, type RunnerStats } from './runner.js';
+import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 
 export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> {
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
+  readonly matcher: RunnerOptions['matcher'];
+  readonly onAhead: RunnerOptions['onAhead'];
   readonly append: AppendProgress;
   /** When this node last became the leader, on the monotonic clock. */
   readonly electedMs: () => number;
@@ -182,7 +184,7 @@ export class LocalGroup {
 
   /** `run` numbers the runners of the stream. */
   startRunner(state: ConsumerGroup, run: number): Runner {
-    const { group, clock, budget, activeVersion, log, deferred } = this.options;
+    const { group, clock, budget, activeVersion, log, deferred, matcher, onAhead } = this.options;
     // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
     // redelivered and acknowledged twice.
     if (this.isWriting)
@@ -192,7 +194,7 @@ export class LocalGroup {
       );
     const skips = this.skipsOf(state);
     const runner: Runner = new Runner({
-      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred },
+      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred, matcher, onAhead },
       // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),

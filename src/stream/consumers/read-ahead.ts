@@ -6,7 +6,7 @@ import { firstOf } from '../stream-group.js';
 import type { Backoffs } from './backoffs.js';
 import { DeferredKeys } from './deferred-keys.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
-import { GroupFeed } from './feed.js';
+import { type FeedWaking, GroupFeed } from './feed.js';
 import type { Demand, GroupShare } from './group-memory.js';
 import type { Lanes } from './lanes.js';
 import type { ScannedLog } from './log-scan.js';
@@ -21,6 +21,7 @@ export interface GroupReadAheadOptions {
   /** The consumer group's state when reading started. */
   readonly group: ConsumerGroup;
   readonly log: ScannedLog;
+  readonly matcher: FeedWaking['matcher'];
   readonly clock: Clock;
   readonly activeVersion: ActiveVersion;
   readonly memory: GroupShare;
@@ -76,9 +77,10 @@ export class GroupReadAhead {
   private readonly lastFailed: number;
 
   constructor(options: GroupReadAheadOptions) {
-    const { log, group, lanes } = options;
+    const { log, group, lanes, matcher } = options;
     this.options = options;
-    this.feed = new GroupFeed(log, group);
+    const isAwaited: FeedWaking['isAwaited'] = (event) => lanes.get(lanes.keyOf(event))?.first !== undefined;
+    this.feed = new GroupFeed(log, group, { matcher, onWake: this.wake, isAwaited });
     this.replays = new Replays(log, group.name);
     this.deferred = new DeferredKeys(log, lanes, group);
     this.covered = group.position;
@@ -134,6 +136,16 @@ export class GroupReadAhead {
     return cursor === undefined ? unread : mergeRanges([...unread, ...rangeOf(cursor, end)]);
   }
 
+  /** Records the events that did not match as passed. Returns false if a read is in progress, which does that itself. */
+  passUnmatched(): boolean {
+    if (this.resume === undefined) return false;
+    this.feed.skipUnmatched();
+    // Removed events must first be counted, which the loop does.
+    if (firstOf(this.options.log.group).firstCounter === this.firstCounter)
+      this.options.progress.read([], this.feed.through, 0);
+    return true;
+  }
+
   holdsEnded(): void {
     this.deferred.reconsider();
     this.wake();
@@ -147,6 +159,17 @@ export class GroupReadAhead {
 
   /** Resolves after the signal is aborted, and rejects if the log cannot be read. */
   async run(): Promise<void> {
+    try {
+      await this.readUntilAborted();
+    } finally {
+      this.feed.close();
+    }
+    this.endStarving();
+    this.endFull();
+    this.filled();
+  }
+
+  private async readUntilAborted(): Promise<void> {
     const { signal, log, lanes } = this.options;
     while (!signal.aborted) {
       this.skipRemoved();
@@ -174,9 +197,6 @@ export class GroupReadAhead {
         });
       } else await this.commit();
     }
-    this.endStarving();
-    this.endFull();
-    this.filled();
   }
 
   private get mayUnload(): boolean {
@@ -376,6 +396,7 @@ export class GroupReadAhead {
     const { firstCounter } = firstOf(log.group);
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
+    this.feed.skipUnmatched();
     const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
     // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
     // it again.

@@ -173,6 +173,10 @@ export class Runner {
     return this.progress.hurry();
   }
 
+  commitPosition(): void {
+    this.workingSet.commitPosition();
+  }
+
   get isSuspended(): boolean {
     return this.workingSet.isSuspended;
   }

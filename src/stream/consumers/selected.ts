@@ -83,7 +83,7 @@ export function* selectedAs<Kept>(
 
 const EVENTS_AT_ONCE = 512;
 
-function viewed(stored: Event, { view }: GroupFilter): QueuedEvent | undefined {
+export function viewed(stored: Event, { view }: GroupFilter): QueuedEvent | undefined {
   return view === undefined ? stored : view(stored);
 }
 

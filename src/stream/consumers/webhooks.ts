@@ -21,6 +21,8 @@ export class Webhooks {
   private readonly consumers: Pick<Consumers, 'join'>;
   private readonly running = new Set<string>();
   private isStopped = false;
+  /** The state of the consumer groups when all webhooks were last found running. */
+  private seen: { readonly groups: unknown; readonly changes: number } | undefined;
 
   constructor(options: WebhooksOptions, consumers: Pick<Consumers, 'join'>) {
     this.options = options;
@@ -34,7 +36,10 @@ export class Webhooks {
   onTurn(): void {
     const { group, webhooks } = this.options;
     if (webhooks === undefined || group.role !== 'leader' || this.isStopped) return;
-    for (const state of group.state.machine.groups.webhooks())
+    const { groups } = group.state.machine;
+    if (groups === this.seen?.groups && groups.changes === this.seen.changes) return;
+    this.seen = { groups, changes: groups.changes };
+    for (const state of groups.webhooks())
       if (pauseOf(state.webhook, group.incarnation) === '' && !this.running.has(state.name))
         void this.run(state, webhooks);
   }
@@ -78,6 +83,7 @@ export class Webhooks {
     }
     this.options.clock.after(LIMITS.webhookRetryMs, () => {
       this.running.delete(name);
+      this.seen = undefined;
       this.onTurn();
     });
   }

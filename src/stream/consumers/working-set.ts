@@ -8,7 +8,6 @@ import {
   without,
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
-import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
@@ -22,8 +21,11 @@ import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
 export type SourceOptions = Pick<
   GroupReadAheadOptions,
-  'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'
->;
+  'group' | 'log' | 'matcher' | 'clock' | 'activeVersion' | 'memory' | 'skips'
+> & {
+  /** Schedules a call of {@link WorkingSet.commitPosition}, together with those of the stream's other consumer groups. */
+  readonly onAhead: () => void;
+};
 
 export interface WorkingSetOptions {
   readonly source: SourceOptions;
@@ -64,7 +66,6 @@ export class WorkingSet {
   private erased = CounterSet.EMPTY;
   /** The events that were parked during a suspension, by the counters of their copies, which may not be applied yet. */
   private readonly parkedMeanwhile = new Map<number, OpenEvent>();
-  private positionTimer: Timer | undefined;
 
   constructor(options: WorkingSetOptions) {
     this.options = options;
@@ -245,8 +246,18 @@ export class WorkingSet {
     this.schedulePositionCommit();
   }
 
+  /** Commits a position that has passed non-matching events. Otherwise, the lag would include them until a match. */
+  commitPosition(): void {
+    if (this.isSuspended) return;
+    if (!this.readAhead.passUnmatched()) this.source.onAhead();
+    if (!this.progress.isAheadOfLog) return;
+    void this.progress
+      .flush()
+      .catch(ignoreFailure)
+      .then(() => this.schedulePositionCommit());
+  }
+
   stop(): void {
-    this.positionTimer?.cancel();
     this.backoffs.stop();
     this.source.memory.close();
     this.endReadPass();
@@ -416,16 +427,7 @@ export class WorkingSet {
       this.progress.flush().catch(ignoreFailure);
   }
 
-  /** Schedules a commit of the position. Otherwise, the lag would include non-matching events until the next match. */
   private schedulePositionCommit(): void {
-    if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.options.signal.aborted) return;
-    const again = (): void => {
-      this.positionTimer = undefined;
-      this.schedulePositionCommit();
-    };
-    this.positionTimer = this.source.clock.after(LIMITS.groupPositionMs, () => {
-      if (!this.progress.isAheadOfLog) again();
-      else void this.progress.flush().catch(ignoreFailure).then(again);
-    });
+    if (this.progress.isAheadOfLog && !this.options.signal.aborted) this.source.onAhead();
   }
 }

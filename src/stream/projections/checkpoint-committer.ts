@@ -2,12 +2,14 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import { checkpointProgress, type Projection } from '../../machine/stream/index.js';
 import type { AppendProgress } from '../consumers/progress-committer.js';
 import type { DeferredProgress, WriteProgress } from '../deferred-progress.js';
+import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { Projections } from './projections.js';
 
 export interface CheckpointCommitterOptions extends Pick<StreamOptions, 'group' | 'clock'> {
   readonly projections: Projections;
   readonly deferred: DeferredProgress;
+  readonly matcher: Pick<CommitMatcher, 'hurry'>;
   readonly append: AppendProgress;
 }
 
@@ -78,8 +80,9 @@ export class CheckpointCommitter {
   /** Resolves when the checkpoint reaches `id`, or after a short timeout. */
   async reached(projection: Projection, id: string): Promise<void> {
     const isReached = (now?: Projection): boolean => now?.pending === '' && now.checkpoint >= id;
-    if (!isReached(projection))
-      await this.awaiting(projection, () => this.until(projection, isReached, LIMITS.projectionWaitMs));
+    if (isReached(projection)) return;
+    this.options.matcher.hurry();
+    await this.awaiting(projection, () => this.until(projection, isReached, LIMITS.projectionWaitMs));
   }
 
   /**

@@ -46,6 +46,12 @@ export class Projections {
   async requireEpoch(epoch: number, index: LogIndex): Promise<void> {
     const { state } = this.options.group;
     if (state.appliedIndex < index) await state.reached(index);
+    this.requireAppliedEpoch(epoch, index);
+  }
+
+  /** @internal Like {@link requireEpoch}, for an `index` that this replica has applied. */
+  requireAppliedEpoch(epoch: number, index: LogIndex): void {
+    const { state } = this.options.group;
     // An epoch is a log index, so it identifies its projection.
     if (index < epoch || state.machine.projections.some((each) => each.epoch === epoch)) return;
     throw new FlotillaError('CONDITION_FAILED', `fence.epoch: ${epoch} has ended; acquire the projection again`);

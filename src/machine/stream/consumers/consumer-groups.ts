@@ -48,6 +48,7 @@ export class ConsumerGroups {
   private readonly groups: Map<string, StoredGroup>;
   /** A cache, which is not part of the state. */
   readonly #views = new WeakMap<StoredGroup, ConsumerGroup>();
+  #changes = 0;
   /**
    * By key, the counter up to which failed events may be obsolete because of other records than progress. The next
    * progress update removes them. Without an entry, it checks all failed events.
@@ -67,6 +68,11 @@ export class ConsumerGroups {
     );
     this.webhookKeys = new Set(groups.filter(({ webhook }) => webhook).map(({ name }) => groupKey(name)));
     this.generation = generation;
+  }
+
+  /** @internal Increases whenever a consumer group may have changed. It is not part of the state. */
+  get changes(): number {
+    return this.#changes;
   }
 
   get isUntouched(): boolean {
@@ -111,6 +117,7 @@ export class ConsumerGroups {
 
   /** Applies a `group` record. `nextCounter` is the counter of the first event after it. */
   change(change: GroupChange, nextCounter: Counter, sha256?: Sha256): void {
+    this.#changes++;
     const key = groupKey(change.name);
     const group = this.groups.get(key);
     this.uncheckedThrough.delete(key);
@@ -164,6 +171,7 @@ export class ConsumerGroups {
     const key = groupKey(name);
     const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
+    this.#changes++;
     const ranges = progress.settled.reduce(withRange, group.settled);
     const passed = Math.max(group.position, position);
     const reached = rangeAt(ranges, passed + 1)?.[1] ?? passed;
@@ -193,6 +201,7 @@ export class ConsumerGroups {
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
   purge(sha256: Sha256, keepsErrors = true): boolean {
+    this.#changes++;
     let isChanged = false;
     for (const [key, group] of this.groups) {
       const purged = withoutEventContent(group, sha256, keepsErrors);
@@ -204,6 +213,7 @@ export class ConsumerGroups {
 
   /** Drops the ledger entries and the ranges of parked copies that lie before the new start of the stream. */
   beginAt(firstCounter: Counter): void {
+    this.#changes++;
     const before: CounterRange[] = [[0, firstCounter - 1]];
     for (const [key, stored] of this.groups) {
       const group = withLedger(stored, stored.ledger && retainedFrom(stored.ledger, firstCounter));
