@@ -9,7 +9,9 @@ export type WriteProgress = () => Promise<unknown>;
  */
 export class DeferredProgress {
   private readonly clock: Pick<Clock, 'nowMs' | 'after'>;
-  private readonly writes = new Map<WriteProgress, { readonly readyMs: number; readonly dueMs: number }>();
+  private readonly writes = new Map<WriteProgress, { readonly minMs: number; readonly dueMs: number }>();
+  /** By minimum delay, when the oldest write with that delay may join an append. */
+  private readonly readyMs = new Map<number, number>();
   /** Left running when its write is taken, which is cheaper than a new timer for each write. */
   private alarm: { readonly timer: Timer; readonly dueMs: number } | undefined;
 
@@ -17,26 +19,34 @@ export class DeferredProgress {
     this.clock = clock;
   }
 
-  /** Runs `write` with the first append after `minMs`, or after `maxMs` at the latest. Repeating this has no effect. */
+  /**
+   * Runs `write` with the first append after `minMs`, or after `maxMs` at the latest. It runs earlier together with an
+   * older write that has the same `minMs`, so that their responses share a message. Repeating this has no effect.
+   */
   add(write: WriteProgress, minMs: number, maxMs: number): void {
     if (this.writes.has(write)) return;
     const nowMs = this.clock.nowMs();
-    this.writes.set(write, { readyMs: nowMs + minMs, dueMs: nowMs + maxMs });
+    this.writes.set(write, { minMs, dueMs: nowMs + maxMs });
+    if (!this.readyMs.has(minMs)) this.readyMs.set(minMs, nowMs + minMs);
     this.wakeAt(nowMs + maxMs);
   }
 
   remove(write: WriteProgress): void {
-    this.writes.delete(write);
+    if (this.writes.delete(write) && this.writes.size === 0) this.readyMs.clear();
   }
 
   /** Call right after an append was proposed. */
   onAppend(): void {
     if (this.writes.size === 0) return;
     const nowMs = this.clock.nowMs();
-    for (const [write, { readyMs }] of this.writes) {
+    for (const [minMs, readyMs] of this.readyMs) {
       if (readyMs > nowMs) continue;
-      this.writes.delete(write);
-      void write();
+      this.readyMs.delete(minMs);
+      for (const [write, deferral] of this.writes) {
+        if (deferral.minMs !== minMs) continue;
+        this.writes.delete(write);
+        void write();
+      }
     }
   }
 
@@ -47,6 +57,7 @@ export class DeferredProgress {
     if (this.writes.size === 0) return undefined;
     const writes = [...this.writes.keys()];
     this.writes.clear();
+    this.readyMs.clear();
     return Promise.all(writes.map((write) => write()));
   }
 

@@ -19,7 +19,7 @@ import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import type { Delivered, Nack } from './delivery.js';
-import { FailureDetector } from './failure-detector.js';
+import { FailureDetector, type WatchedConsumer } from './failure-detector.js';
 import { infoOf } from './group-info.js';
 import { emitGroupWarnings } from './group-warnings.js';
 
@@ -87,6 +87,8 @@ export class ConsumerSession {
   private readonly declineReasons = new Map<number, string>();
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
   private failureDetector: FailureDetector | undefined;
+  /** On the clock of the failure detector. */
+  private openedMs = 0;
   /**
    * The credit (number of events) that the leader has not used yet, and the credit that the worker wants it to have.
    */
@@ -118,6 +120,12 @@ export class ConsumerSession {
     const { context, address, ended } = this;
     // Handlers run in the async context of their worker, not in that of whichever call opened the shared connection.
     const scope = new AsyncResource('FlotillaConsumer');
+    const watched: WatchedConsumer = {
+      context,
+      probe: () => this.probe(),
+      onTick: () => this.expire(),
+      onLost: (why) => this.cancel(why),
+    };
     try {
       const call = await this.open(timeoutMs, {
         onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events, join.group),
@@ -125,19 +133,15 @@ export class ConsumerSession {
           this.endWith(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
       });
       refreshMembersDuring(context, call.connection, { ended });
-      this.failureDetector = new FailureDetector({
-        context,
-        connection: call.connection,
-        probe: () => this.probe(),
-        onTick: () => this.expire(),
-        onLost: (why) => this.cancel(why),
-      });
+      this.failureDetector = FailureDetector.watching(call.connection, watched);
+      this.openedMs = this.failureDetector.runningMs;
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
       call.send({ request: { $case: 'join', value }, credit: 0 });
     } catch (error) {
       this.endWith(toFlotillaError(error));
     }
     const reason = await ended;
+    this.failureDetector?.remove(watched);
     this.close(reason);
     events.closed(reason);
     return reason;
@@ -333,7 +337,7 @@ export class ConsumerSession {
   private expire(): void {
     const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
     const cutoffMs = (this.failureDetector?.runningMs ?? 0) - timeoutMs;
-    if (cutoffMs <= 0) return;
+    if (cutoffMs <= this.openedMs) return;
     const late = (): FlotillaError => responseTimeoutError(this.address, timeoutMs);
     if (this.state === 'joining') this.cancel(late());
     for (const [requestId, { sentMs, resolve }] of this.requests) {
@@ -343,8 +347,10 @@ export class ConsumerSession {
     }
   }
 
-  private probe(): void {
+  private probe(): boolean {
+    if (this.state !== 'joined' && this.state !== 'stopping') return false;
     void this.request({ answers: [] });
+    return true;
   }
 
   private flush(): void {
@@ -403,7 +409,6 @@ export class ConsumerSession {
 
   private close(cause: FlotillaError): void {
     this.state = 'closed';
-    this.failureDetector?.stop();
     for (const { resolve } of this.requests.values())
       resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', UNCONFIRMED, { cause }) });
     this.requests.clear();

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/index.js';
 import type { RpcClient, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { tryRefreshMembers } from '../connection/member-discovery.js';
@@ -13,31 +13,45 @@ const PROBE_TICKS = 2;
 const SUSPECT_TICKS = 4;
 const LIMIT_TICKS = (LIMITS.clientKeepaliveTimeMs + LIMITS.clientKeepaliveTimeoutMs) / TICK_MS;
 
-export interface FailureDetectorOptions {
+type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
+
+export interface WatchedConsumer {
   readonly context: ClientContext;
-  readonly connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
-  /** Sends a message that the node must respond to. */
-  readonly probe: () => void;
+  /** Sends a message that the node must respond to. Returns false if the consumer cannot send one now. */
+  readonly probe: () => boolean;
   /** Called whenever {@link FailureDetector.runningMs} advances. */
   readonly onTick: () => void;
   readonly onLost: (reason: FlotillaError) => void;
 }
 
+/** By connection and event stream. Each stream has its own leader, to which the node may relay. */
+const DETECTORS = new WeakMap<Connection, Map<string, FailureDetector>>();
+
 /**
- * Detects that a consumer's node has stopped responding. Disconnecting ends all of the consumer's leases, so after a
- * short silence the detector fails over only if another node can reach a working leader.
+ * Detects that the node of some consumers has stopped responding. Disconnecting ends all of their leases, so after a
+ * short silence the detector fails over only if another node can reach a working leader. The consumers of a stream on
+ * one connection share a detector, so that the probes do not grow with their number.
  */
 export class FailureDetector {
   /** The time since the start, excluding time during which this process was blocked. */
   runningMs = 0;
-  private readonly options: FailureDetectorOptions;
+  private readonly connection: Connection;
+  private readonly consumers = new Set<WatchedConsumer>();
   private readonly timer = setInterval(() => this.tick(), TICK_MS).unref();
   private silence = { ticks: 0, limit: LIMIT_TICKS };
   private tickMs = performance.now();
   private wasLate = false;
 
-  constructor(options: FailureDetectorOptions) {
-    this.options = options;
+  private constructor(connection: Connection) {
+    this.connection = connection;
+  }
+
+  static watching(connection: Connection, consumer: WatchedConsumer): FailureDetector {
+    const ofConnection = DETECTORS.get(connection) ?? new Map<string, FailureDetector>();
+    const detector = ofConnection.get(consumer.context.stream) ?? new FailureDetector(connection);
+    DETECTORS.set(connection, ofConnection.set(consumer.context.stream, detector));
+    detector.consumers.add(consumer);
+    return detector;
   }
 
   /** Whether the event loop was recently blocked, so that a message may have been read late. */
@@ -49,8 +63,10 @@ export class FailureDetector {
     if (this.silence.ticks > 0) this.silence = { ticks: 0, limit: LIMIT_TICKS };
   }
 
-  stop(): void {
+  remove(consumer: WatchedConsumer): void {
+    if (!this.consumers.delete(consumer) || this.consumers.size > 0) return;
     clearInterval(this.timer);
+    DETECTORS.get(this.connection)?.delete(consumer.context.stream);
   }
 
   private get isLate(): boolean {
@@ -58,26 +74,31 @@ export class FailureDetector {
   }
 
   private tick(): void {
-    const { context, connection, probe, onTick, onLost } = this.options;
+    const { connection, consumers } = this;
+    const { context } = present(consumers.values().next().value, 'a detector has no consumer');
     this.runningMs += TICK_MS;
-    onTick();
+    for (const { onTick } of consumers) onTick();
     this.wasLate = this.isLate;
     this.tickMs = performance.now();
     const ticks = ++this.silence.ticks;
-    if (ticks === PROBE_TICKS) probe();
+    if (ticks === PROBE_TICKS) this.probe();
     // The response to the probe may be queued behind a large event. A separate call bypasses that queue.
     if (ticks === PROBE_TICKS + 1)
       void tryRefreshMembers(context, connection).then((isAlive) => isAlive && this.recordResponse());
     if (ticks >= this.silence.limit) {
       const evidence = ticks < LIMIT_TICKS ? ', and another node has a leader' : '';
-      onLost(new FlotillaError('UNREACHABLE', `${connection.address} is not responding${evidence}`));
-    } else if (ticks >= SUSPECT_TICKS) void this.probeAnotherNode();
+      const reason = new FlotillaError('UNREACHABLE', `${connection.address} is not responding${evidence}`);
+      for (const { onLost } of consumers) onLost(reason);
+    } else if (ticks >= SUSPECT_TICKS) void this.probeAnotherNode(context);
   }
 
-  private async probeAnotherNode(): Promise<void> {
+  private probe(): void {
+    for (const { probe } of this.consumers) if (probe()) return;
+  }
+
+  private async probeAnotherNode({ hosts, pool, stream, closing: signal }: ClientContext): Promise<void> {
     const { silence } = this;
-    const { hosts, pool, stream, closing: signal } = this.options.context;
-    const others = hosts.all.filter((address) => address !== this.options.connection.address);
+    const others = hosts.all.filter((address) => address !== this.connection.address);
     const address = others[silence.ticks % others.length];
     if (address === undefined) return;
     const connection = pool.connection(address, 'calls');

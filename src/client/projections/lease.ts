@@ -16,6 +16,15 @@ export function pollMsOf(leaseMs: number): number {
   return Math.min(leaseMs / 3, LIMITS.projectionPollMs);
 }
 
+/** Timers can fire this much before their time. */
+const TIMER_SLACK_MS = 2;
+
+/** Rounds down to a grid, so that the renewals of a process share a message and the leader's read barrier. */
+function renewalMsAfter(sentMs: number, leaseMs: number): number {
+  const gridMs = pollMsOf(leaseMs) / 2;
+  return (Math.floor((sentMs + TIMER_SLACK_MS) / gridMs) + 2) * gridMs;
+}
+
 /** One epoch of an active instance. Renews the lease and commits checkpoints to Flotilla. */
 export class Lease {
   /** The projection's status at the start of the epoch. */
@@ -153,7 +162,7 @@ export class Lease {
   private async keepRenewing(): Promise<void> {
     for (;;) {
       const { sentMs } = this;
-      await pause(Math.max(1, Math.ceil(sentMs + pollMsOf(this.leaseMs) - performance.now())), [this.closed.signal]);
+      await pause(Math.max(1, Math.ceil(renewalMsAfter(sentMs, this.leaseMs) - performance.now())), [this.closed.signal]);
       if (this.closed.signal.aborted) return;
       // Every other update renews the lease too.
       if (this.sentMs === sentMs) await this.update();
