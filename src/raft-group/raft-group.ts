@@ -287,6 +287,11 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.committed.reached(index, signal);
   }
 
+  /** @internal Throws if this replica has stopped, or its disk is too full to store the next commit. */
+  requireFurtherCommits(): void {
+    this.parts.committed.requireReachable(logIndex(this.commitIndex + 1));
+  }
+
   /**
    * Call this before waiting for a commit or serving the local state. For the next election timeout, a follower then
    * learns of commits within milliseconds instead of a heartbeat interval.

@@ -38,14 +38,19 @@ export class IndexWaiters {
     for (const waiter of this.waiters) if (waiter.index > (index ?? waiter.index)) waiter.reject(blockedByDisk());
   }
 
+  /** @internal Throws NOT_READY above the limit, or SHUTTING_DOWN if the node has stopped. */
+  requireReachable(index: LogIndex): void {
+    if (this.stopped) throw stopping();
+    if (index > (this.limit ?? index)) throw blockedByDisk();
+  }
+
   /**
    * Rejects with CANCELLED if `signal` is aborted first, with NOT_READY above the limit, or with SHUTTING_DOWN if the
    * node stops.
    */
   async reached(index: LogIndex, signal?: AbortSignal): Promise<void> {
     if (index <= this.reachedIndex) return;
-    if (this.stopped) throw stopping();
-    if (index > (this.limit ?? index)) throw blockedByDisk();
+    this.requireReachable(index);
     await new Promise<void>((resolve, reject) => {
       const waiter: Waiter = { index, resolve: () => settle(resolve), reject: (error) => settle(() => reject(error)) };
       const onAbort = (): void => waiter.reject(new FlotillaError('CANCELLED', 'the caller disconnected'));

@@ -85,8 +85,10 @@ export class Tail {
   private sleep(subscription: Subscription): Promise<void> {
     const { stream, plan } = this.parts;
     this.requireCurrent(subscription);
-    const hasUnread = subscription.next <= subscription.last;
-    if (plan.consistency !== 'local' && !hasUnread) stream.commitWaiters.requireLeader();
+    if (subscription.next > subscription.last) {
+      if (plan.consistency !== 'local') stream.commitWaiters.requireLeader();
+      stream.group.requireFurtherCommits();
+    }
     return new Promise((resolve) => {
       this.resume = resolve;
     });

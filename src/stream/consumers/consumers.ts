@@ -84,7 +84,7 @@ export class Consumers {
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
   get hasDeliveries(): boolean {
-    return [...this.running.all].some(({ runner }) => runner?.hasDeliveries);
+    return [...this.running.all.values()].some(({ runner }) => runner?.hasDeliveries);
   }
 
   /** @internal Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
@@ -184,7 +184,7 @@ export class Consumers {
       append: (...entry) => this.append(...entry),
       electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
       onAhead: this.running.schedulePositions,
-      onStopped: () => this.running.all.delete(local),
+      onStopped: () => this.running.all.delete(name),
     });
     this.groups.set(name, local);
     return local;
@@ -419,7 +419,7 @@ export class Consumers {
   private startRunner(state: ConsumerGroup): Runner {
     const local = this.localOf(state);
     const runner = local.startRunner(state, ++this.runs);
-    this.running.all.add(local);
+    this.running.all.set(state.name, local);
     return runner;
   }
 }

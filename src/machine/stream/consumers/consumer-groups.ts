@@ -49,6 +49,7 @@ export class ConsumerGroups {
   /** A cache, which is not part of the state. */
   readonly #views = new WeakMap<StoredGroup, ConsumerGroup>();
   #changes = 0;
+  readonly #progressed = new Set<string>();
   /**
    * By key, the counter up to which failed events may be obsolete because of other records than progress. The next
    * progress update removes them. Without an entry, it checks all failed events.
@@ -70,9 +71,16 @@ export class ConsumerGroups {
     this.generation = generation;
   }
 
-  /** @internal Increases whenever a consumer group may have changed. It is not part of the state. */
+  /** @internal Increases when anything but progress may have changed. It is not part of the state. */
   get changes(): number {
     return this.#changes;
+  }
+
+  /** @internal Returns the names of the consumer groups that have made progress since the last call. */
+  takeProgressed(): string[] {
+    const names = [...this.#progressed];
+    if (names.length > 0) this.#progressed.clear();
+    return names;
   }
 
   get isUntouched(): boolean {
@@ -162,6 +170,7 @@ export class ConsumerGroups {
       this.groups.set(key, { ...kept, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
       this.groups.delete(key);
+      this.#progressed.delete(group.name);
       this.webhookKeys.delete(key);
     }
   }
@@ -171,7 +180,9 @@ export class ConsumerGroups {
     const key = groupKey(name);
     const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
-    this.#changes++;
+    // A report can pause a webhook.
+    if (reports.some(({ pausedFor }) => pausedFor !== undefined)) this.#changes++;
+    this.#progressed.add(group.name);
     const ranges = progress.settled.reduce(withRange, group.settled);
     const passed = Math.max(group.position, position);
     const reached = rangeAt(ranges, passed + 1)?.[1] ?? passed;
