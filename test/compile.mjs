@@ -28,7 +28,8 @@ export function compiledPath(source) {
 
 /** Compiles the files that changed since the last call, and deletes outputs whose source is gone. */
 export async function compile() {
-  const sources = filesIn(ROOT).filter((path) => /\.(ts|[cm]js|json)$/.test(path));
+  // A benchmark installs its peers below `bench`.
+  const sources = filesIn(ROOT).filter((path) => /\.(ts|[cm]js|json)$/.test(path) && !path.includes('/node_modules/'));
   const wanted = new Set(sources.map(compiledPath));
   for (const path of filesIn(OUTPUT).map((file) => join(OUTPUT, file))) {
     if (path.endsWith('.js') && !wanted.has(path)) rmSync(path, { force: true });

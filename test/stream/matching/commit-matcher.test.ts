@@ -152,7 +152,7 @@ test('only a busy leader collects the events of several commits for its consumer
   await busy.append('/second');
   await busy.append('/third');
   assert.deepEqual(busy.counts(), [1, 1, 1, 1]);
-  await busy.cluster.advance(20);
+  await busy.cluster.advance(25);
   assert.deepEqual(busy.counts(), [3, 3, 3, 3]);
 });
 

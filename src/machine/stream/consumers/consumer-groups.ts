@@ -180,8 +180,6 @@ export class ConsumerGroups {
     const key = groupKey(name);
     const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
-    // A report can pause a webhook.
-    if (reports.some(({ pausedFor }) => pausedFor !== undefined)) this.#changes++;
     this.#progressed.add(group.name);
     const ranges = progress.settled.reduce(withRange, group.settled);
     const passed = Math.max(group.position, position);
