@@ -162,7 +162,9 @@ export class Lease {
   private async keepRenewing(): Promise<void> {
     for (;;) {
       const { sentMs } = this;
-      await pause(Math.max(1, Math.ceil(renewalMsAfter(sentMs, this.leaseMs) - performance.now())), [this.closed.signal]);
+      await pause(Math.max(1, Math.ceil(renewalMsAfter(sentMs, this.leaseMs) - performance.now())), [
+        this.closed.signal,
+      ]);
       if (this.closed.signal.aborted) return;
       // Every other update renews the lease too.
       if (this.sentMs === sentMs) await this.update();

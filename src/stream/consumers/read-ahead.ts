@@ -136,7 +136,7 @@ export class GroupReadAhead {
     return cursor === undefined ? unread : mergeRanges([...unread, ...rangeOf(cursor, end)]);
   }
 
-  /** Records the events that did not match as passed. Returns false if a read is in progress, which does that itself. */
+  /** Passes the events that did not match. Returns false during a read, which does that itself. */
   passUnmatched(): boolean {
     if (this.resume === undefined) return false;
     this.feed.skipUnmatched();

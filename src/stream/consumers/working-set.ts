@@ -23,7 +23,7 @@ export type SourceOptions = Pick<
   GroupReadAheadOptions,
   'group' | 'log' | 'matcher' | 'clock' | 'activeVersion' | 'memory' | 'skips'
 > & {
-  /** Schedules a call of {@link WorkingSet.commitPosition}, together with those of the stream's other consumer groups. */
+  /** Schedules a call of {@link WorkingSet.commitPosition} for all of the stream's consumer groups. */
   readonly onAhead: () => void;
 };
 

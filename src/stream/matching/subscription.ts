@@ -86,7 +86,7 @@ export class Subscription {
     return first.step.next <= last + 1 ? first.step : new MatchStep(queue, last);
   }
 
-  /** Records that the consumer has read everything before a record. It then sleeps, unless it has more to catch up on. */
+  /** Records that the consumer has read everything before a record. It then sleeps, unless it must catch up. */
   passed(next: LogIndex): void {
     if (this.isClosed) return;
     const wasFull = this.queue[0]?.step?.isFull === true;

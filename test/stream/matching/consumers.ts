@@ -45,7 +45,8 @@ export function tail(stream: Stream, request: Partial<ReadRequest>, scope?: read
   receiver.leave = () => stop.abort();
   const resources = new ReadResources();
   // Time slices use the real clock, which a test does not wait for.
-  for (const slices of [resources.slices, resources.scanSlices]) Object.defineProperty(slices, 'isDue', { value: false });
+  for (const slices of [resources.slices, resources.scanSlices])
+    Object.defineProperty(slices, 'isDue', { value: false });
   const within = scope && { ...compileNamespaces({ globs: scope }), globs: scope };
   const send = (part: ReadPart): Promise<void> | undefined => {
     receiver.parts.push(part);
