@@ -145,6 +145,8 @@ export function linkChanged(server: ServerState, peer: ActorId, state: LinkChang
     if (progress === undefined) return;
     if (state !== 'open') followerLost(server, role, peer);
     progress.linkOpen = state === 'open';
+    // A follower that has restarted learns that it falls behind only by rejecting an entry again.
+    progress.resumeAfterFullDisk();
     progress.restart();
     if (state === 'open') startHeartbeatRound(server, role);
   } else if (role.name === 'follower' && peer === role.leader) {

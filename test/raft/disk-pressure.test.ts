@@ -50,6 +50,18 @@ test('a follower with a full disk gets no appends until it recovers, and then ca
   assert.equal(cluster.logOf(3), cluster.logOf(1));
 });
 
+test('a follower that restarts with a full disk learns again that it is falling behind', () => {
+  const cluster = led();
+  cluster.diskPressure(3, 'full');
+  cluster.propose(1, 'a');
+  cluster.settle();
+  cluster.crashed(3);
+  cluster.restart(3);
+  beat(cluster);
+  assert.equal(cluster.logOf(3), '1:no-op');
+  assert.equal(cluster.node(3).core.isBlockedByDisk, true);
+});
+
 test('a follower with a full disk still accepts entries without events', () => {
   const cluster = led();
   cluster.diskPressure(2, 'full');
