@@ -143,6 +143,11 @@ export class Members {
     return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && (!this.votes || this.isParticipating);
   }
 
+  /** @internal Whether this replica has rejected a record because its disk is full. */
+  get isBlockedByDisk(): boolean {
+    return this.parts.core.isBlockedByDisk;
+  }
+
   /** @internal Whether a local read could miss a write that this node has acknowledged. */
   get lacksRelayedWrite(): boolean {
     const { core } = this.parts;

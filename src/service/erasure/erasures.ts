@@ -315,8 +315,13 @@ async function localProgress(streams: Streams, request: ReplicaRequest): Promise
     const { hiddenThrough, purgedThrough, processedBytes, problem, startsInMs } = stream.purge.progress;
     return { hiddenThrough, purgedThrough, processedBytes, problem, ...(startsInMs > 0 && { startsInMs }) };
   } catch (error) {
-    if (error instanceof NoLocalReplicaError) return undefined;
-    throw error;
+    if (!(error instanceof NoLocalReplicaError)) throw error;
+    const { replica } = error;
+    if (replica?.group.members.isBlockedByDisk !== true) return undefined;
+    requireIncarnation(replica, request.incarnation);
+    const { hiddenThrough, purgedThrough, processedBytes } = replica.purge.progress;
+    const problem = 'its disk is too full to store new records; it will purge when you free disk space';
+    return { hiddenThrough, purgedThrough, processedBytes, problem };
   }
 }
 

@@ -50,9 +50,14 @@ export class NoLocalReplicaError extends FlotillaError {
     this.findReplica = findReplica;
   }
 
+  /** @internal The replica that this node has but does not serve, if any. */
+  get replica(): Stream | undefined {
+    return this.findReplica?.();
+  }
+
   /** @internal Await this before relaying a write's result, so that later reads on this node include it. */
   observeWrite(index: number): Promise<void> | undefined {
-    const group = this.findReplica?.()?.group;
+    const group = this.replica?.group;
     group?.expectCommits();
     return group?.members.observeRelayedWrite(logIndex(index));
   }

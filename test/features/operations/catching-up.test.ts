@@ -133,7 +133,8 @@ test(
     for (const consistency of ['local', 'confirmed'])
       assert.equal((await toArray(client.read({ consistency }))).at(-1).id, id);
     await fill(client);
-    await client.erase({ tags: ['old'] });
+    const purges = await (await client.erase({ tags: ['old'] })).progress();
+    assert.match(purges.find(({ actorId }) => actorId === follower.actor).problem, /disk is too full/);
 
     host.diskPressureChanged('ok');
     const forwarded = context.mock.method(LeaderLocator.prototype, 'leaderOf');
