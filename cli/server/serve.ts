@@ -105,7 +105,7 @@ async function serve(flags: Flags): Promise<number> {
 }
 
 /** The parts of a running node that this command uses. */
-type StartedNode = Pick<RunningNode, 'stop' | 'stopped' | 'renewCertificates'>;
+type StartedNode = Pick<RunningNode, 'stop' | 'stopped' | 'renewCertificates' | 'isDiskHanging'>;
 
 export type StartNode = (config: ServerConfig, logging: Logging, metrics: Metrics) => Promise<StartedNode>;
 
@@ -172,6 +172,11 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
     const hasStopped = await Promise.race([node.stop(reason).then(() => true), sleep(timeoutMs, false)]);
     if (hasStopped) return EXIT.success;
     log.error({}, `the node did not stop within ${timeoutMs} ms; forcing exit`);
+    if (node.isDiskHanging === true) {
+      await logging.flush();
+      // `process.exit()` would wait for the threads that the disk holds.
+      process.kill(process.pid, 'SIGKILL');
+    }
     return EXIT.failed;
   } catch (error) {
     return failed(logging, error);

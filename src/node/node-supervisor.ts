@@ -25,7 +25,10 @@ import { Watchdog } from './watchdog.js';
 export type RunningNode = Pick<
   NodeSupervisor,
   'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
->;
+> & {
+  /** @internal */
+  readonly isDiskHanging?: boolean;
+};
 
 /** Overrides for tests. */
 type Internals = Pick<NodeParts, 'versions'>;
@@ -91,6 +94,11 @@ export class NodeSupervisor {
     this.stopped = new Promise((resolve) => {
       this.settle = resolve;
     });
+  }
+
+  /** @internal */
+  get isDiskHanging(): boolean {
+    return this.parts.diskMonitor.hang !== undefined;
   }
 
   /** Resolves once the node listens. */

@@ -17,7 +17,7 @@ const OVERLAP = { requests: 2, perMs: 100 };
 interface ReadIndexParts {
   readonly clock: Clock;
   readonly deadlines: Deadlines;
-  readonly core: Pick<RaftCore, 'readIndex' | 'role'>;
+  readonly core: Pick<RaftCore, 'readIndex' | 'role' | 'isWithdrawn'>;
   readonly inbox: Pick<Inbox, 'post'>;
 }
 
@@ -114,14 +114,10 @@ export class ReadIndexes {
     const nowMs = this.parts.clock.nowMs();
     const late = this.inFlight.filter(({ untilMs }) => untilMs <= nowMs);
     this.inFlight = this.inFlight.filter(({ untilMs }) => untilMs > nowMs);
-    for (const { reject } of late) {
-      reject(
-        new FlotillaError(
-          'NO_LEADER',
-          "no majority could confirm the read in time; try again, or read this node's local state (consistency LOCAL)",
-        ),
-      );
-    }
+    const message = this.parts.core.isWithdrawn
+      ? "this node's disk hangs, so it cannot confirm the read; use another node"
+      : "no majority could confirm the read in time; try again, or read this node's local state (consistency LOCAL)";
+    for (const { reject } of late) reject(new FlotillaError('NO_LEADER', message));
     if (this.inFlight.length > 0) this.sendRequest();
     else this.startNextRequest();
   }

@@ -39,6 +39,8 @@ test(
     });
     await logged(victim, `the disk hangs: writing ${cluster.dataDir}`);
     assert.match((await victim.http('/metrics')).text, /^flotilla_disk_hang_seconds(\{.*\})? [1-9]/m);
+    const listing = await fetch(`http://127.0.0.1:${victim.port + 1000}/v1/streams`);
+    assert.match(await listing.text(), /this node's disk hangs/);
     for (const { address } of [other, victim]) {
       const { code, stdout } = await callCli(['doctor', '-H', address]);
       assert.equal(code, 1);
@@ -93,5 +95,21 @@ test(
     await appended;
     await logged(node, 'the disk responds again');
     assert.equal((await node.dump()).length, 1);
+  }),
+);
+
+test(
+  'a node whose disk hangs exits when it is asked to stop',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const io = new HeldIo(cluster);
+    await cluster.start();
+    const node = cluster.node(1);
+    io.hold(node, 'sync');
+    const rejected = assert.rejects(cluster.client({ timeoutMs: 2000 }).produce({ namespace: '/a' }));
+    await logged(node, 'the disk hangs');
+    void node.kill('SIGTERM');
+    await logged(node, 'forcing exit');
+    await until('the process has ended', () => !node.running);
+    await rejected;
   }),
 );
