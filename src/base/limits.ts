@@ -416,6 +416,8 @@ export const LIMITS = {
   scrubReadBytes: 256 * KiB,
   /** Namespaces counted in one pass over unindexed records. More require another pass. */
   talliedNamespaces: 65536,
+  /** Open traces per node, each of which can hold about 2 MiB. */
+  openTraces: 128,
   /** Events per trace. */
   tracedEvents: 10_000,
   /** The total length of a trace's namespaces and types, in characters. */

@@ -45,7 +45,8 @@ async function node() {
     readResources,
     append,
     list: (caller: Caller, limit = 0) => namespaces(caller, { stream: '', limit }, new AbortController().signal),
-    trace: (id: string, up: boolean) => trace(SLOW, { stream: '', id, up }, new AbortController().signal),
+    trace: (id: string, up: boolean, caller = SLOW) =>
+      trace(caller, { stream: '', id, up }, new AbortController().signal),
   };
 }
 
@@ -63,6 +64,18 @@ for (const kind of ['listings', 'traces', 'upward traces'])
     const { counters } = await readWith(stream, { latest: true }, [], undefined, readResources);
     assert.equal(counters.length, NAMES.length);
   });
+
+test('stalled traces are limited, and leave room for another key', async (t) => {
+  const { trace } = await node();
+  const start = (caller: Caller) => {
+    const pages = trace('99.1', true, caller);
+    t.after(() => pages.return());
+    return pages.next();
+  };
+  for (let count = 0; count < LIMITS.openTraces; count++) await start(SLOW);
+  await assert.rejects(start(SLOW), REFUSED);
+  assert.equal((await start(OTHER)).done, false);
+});
 
 test('a stalled listing closes its cursors, and resumes with the same limit and the same events', async (t) => {
   for (const limit of [0, 4500]) {

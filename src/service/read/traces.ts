@@ -5,6 +5,7 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
+import { CallerShares } from '../auth/caller-shares.js';
 import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from '../routing/dispatcher.js';
 import { getEvent, readEvent } from '../streams/events.js';
 import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
@@ -31,6 +32,8 @@ export class TraceUseCases {
   /** Lists an event followed by its descendants in stream order, or by its ancestors, nearest first. */
   readonly trace: IteratedCall<TraceRequest, TracePart>;
   private readonly streams: Streams;
+  /** A trace keeps the state of its search while its caller is slow. */
+  private readonly open = new CallerShares();
   private readonly readResources: ReadResources;
 
   constructor(streams: Streams, readResources: ReadResources, dispatcher: Dispatcher) {
@@ -44,7 +47,13 @@ export class TraceUseCases {
     request: TraceRequest,
   ): Promise<void> {
     const { readResources, streams } = this;
+    if (!this.open.admits(caller, 1, LIMITS.openTraces))
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        `this node has reached its limit of ${LIMITS.openTraces} open traces; try again or use another node`,
+      );
     readResources.enter(caller);
+    this.open.add(caller, 1);
     try {
       const stream = await findStream(streams, request.stream);
       const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
@@ -60,6 +69,7 @@ export class TraceUseCases {
       const parts = limited(pages, limit);
       for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
     } finally {
+      this.open.add(caller, -1);
       readResources.leave(caller);
     }
   }
