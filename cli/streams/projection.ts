@@ -3,7 +3,7 @@ import { LIMITS, pageOf } from '../../src/base/index.js';
 import type { Projection, ProjectionInfo } from '../../src/client/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../src/event/index.js';
 import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { note, printResult, tableOf } from '../io/output.js';
 
 /** `flotilla projection …`: inspects and repairs projections. Applications create and run them. */
@@ -80,11 +80,11 @@ function showCommand(): Command {
   return command.action(async (name: string) => {
     const settings = settingsOf(command, name);
     const info = await withReader(settings, (client) => client.projection(name).info());
-    await printResult(settings.flag('json') ? info : tableOf(rowsOf(info)));
+    await printResult(settings.flag('json') ? info : tableOf(rowsOf(info, streamOf(settings))));
   });
 }
 
-function rowsOf(info: ProjectionInfo): string[][] {
+function rowsOf(info: ProjectionInfo, stream: string): string[][] {
   const { name, failure, rebuild, batch, skipped, stalledMs } = info;
   const facts = {
     projection: name,
@@ -102,19 +102,19 @@ function rowsOf(info: ProjectionInfo): string[][] {
     'last error': failure?.message,
     skipped: skipped.join(' '),
     'missed event': info.missedEvent,
-    'to repair': adviceOf(info),
+    'to repair': adviceOf(info, stream),
   };
   return Object.entries(facts).flatMap(([label, text]) => (text ? [[label, text]] : []));
 }
 
-function adviceOf({ name, state, failure, missedEvent }: ProjectionInfo): string | undefined {
+function adviceOf({ name, state, failure, missedEvent }: ProjectionInfo, stream: string): string | undefined {
   if (state === 'mismatched') return 'rebuild it, or seek to keep its data';
   if (state === 'events-missing' && missedEvent === undefined)
     return 'rebuild it with --history partial, or seek past the gap';
-  if (failure?.eventId !== undefined && failure.endsRun)
-    return `erase the event, or run "flotilla projection skip ${name} ${failure.eventId}"; then start an instance`;
-  if (failure?.eventId !== undefined)
-    return `fix the handler, or run "flotilla projection skip ${name} ${failure.eventId}"`;
+  if (failure?.eventId !== undefined) {
+    const skip = `run "flotilla projection skip ${name} ${failure.eventId} --stream ${stream}"`;
+    return failure.endsRun ? `erase the event, or ${skip}; then start an instance` : `fix the last error, or ${skip}`;
+  }
   return (
     missedEvent &&
     'rebuild it to include the events that its filter came to match too late, or see "flotilla projection missed"'

@@ -93,14 +93,17 @@ const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must
 export class Fold<State> {
   readonly history: AggregateOptions['history'];
   readonly model: Model<State, unknown>;
+  /** Undefined in a fold without a client. */
+  private readonly stream: string | undefined;
   private readonly ignoresUnknown: boolean = false;
 
-  constructor(model: Model<State, unknown>, stream: string) {
+  constructor(model: Model<State, unknown>, stream?: string) {
     const { evolve, options } = model;
     if (typeof evolve !== 'function') throw invalidArgument('evolve: must be a value of type function');
     this.model = model;
+    this.stream = stream;
     if (options === undefined) return;
-    checkAggregateOptions(options, 'options', stream);
+    checkAggregateOptions(options, 'options', stream ?? '');
     this.history = wordOf(options.history, ['complete', 'partial'], 'history');
     this.ignoresUnknown = wordOf(options.unknownEvents, ['fail', 'ignore'], 'unknownEvents') === 'ignore';
   }
@@ -114,7 +117,7 @@ export class Fold<State> {
   apply(state: State, event: Event): State {
     const { form, evolve, skips } = this.model;
     if (skips?.(event) || (this.ignoresUnknown && form.defines?.(event) === false)) return state;
-    return evolve(state, form.decode(event));
+    return evolve(state, form.decode(event, this.stream));
   }
 
   /** Warns if `evolve` has failed to return a state, and returns whether it did return one. */

@@ -131,10 +131,10 @@ function rawTagsOf(kind: EventKind, event: Event, names: ReadonlySet<string>): {
 /** Such an event may be anyone's, so a refusal would block every erasure. */
 function warnIfUnderivable(context: ClientContext, kind: EventKind, event: Event, names: ReadonlySet<string>): void {
   for (const name of names) {
-    const problem = underivableTag(kind, event, name);
+    const problem = underivableTag(kind, event, name, context.stream);
     if (problem === undefined) continue;
     const key = `erasure ${context.incarnation.first} ${kind.template.glob} ${name}`;
-    warnOnce('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}, or erase them by id`, key);
+    warnOnce('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}`, key);
   }
 }
 

@@ -190,7 +190,7 @@ export class TagWatch {
     for (const event of events) {
       if (kind.match(event.namespace) === undefined) continue;
       if (lacksTag(kind, event, name)) return { kind: 'missing', id: event.id };
-      const problem = event.id > after ? underivableTag(kind, event, name) : undefined;
+      const problem = event.id > after ? underivableTag(kind, event, name, this.context.stream) : undefined;
       if (problem !== undefined) this.warn(`selecting by a tag misses ${problem}`, 'invalid');
     }
     return undefined;

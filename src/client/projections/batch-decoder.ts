@@ -13,10 +13,12 @@ interface Decoded<Out> {
 /** Converts the batches of a projection to the application's representation. */
 export class BatchDecoder<Out> {
   private readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
+  private readonly stream: string;
   private prepared: Decoded<Out> | undefined;
 
-  constructor(form: BatchDecoder<Out>['form']) {
+  constructor(form: BatchDecoder<Out>['form'], stream: string) {
     this.form = form;
+    this.stream = stream;
   }
 
   /** Decodes the likely next batch. Only the next {@link decode} uses the result, because a handler may modify it. */
@@ -31,7 +33,7 @@ export class BatchDecoder<Out> {
     for (const event of sources) {
       try {
         if (prepared?.sources[events.length] === event) events.push(prepared.events[events.length] as Out);
-        else if (form.knows?.(event) === false) throw unknownEvent(event);
+        else if (form.knows?.(event) === false) throw unknownEvent(event, this.stream);
         else events.push(form.decode(event));
       } catch (error) {
         return { sources: sources.slice(0, events.length), events, rejected: { event, error } };
@@ -41,9 +43,9 @@ export class BatchDecoder<Out> {
   }
 }
 
-function unknownEvent({ id, namespace }: Event): FlotillaError {
+function unknownEvent({ id, namespace }: Event, stream: string): FlotillaError {
   const message =
     `this program does not define event ${id} in ${namespace}, so it waits for an instance that does; ` +
-    erasureAdvice(id);
+    erasureAdvice(id, stream);
   return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
 }

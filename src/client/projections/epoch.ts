@@ -74,7 +74,7 @@ export class Epoch<Out, Transaction> {
     this.toHandle = eventsToHandle(lease.status);
     const { filter, growFilter, form } = run.definition;
     this.ownNamespaces = growFilter && filter && !form.knows ? compileNamespaces(patternsOf(filter)) : undefined;
-    this.decoder = new BatchDecoder(form);
+    this.decoder = new BatchDecoder(form, run.definition.context.stream);
     this.calls = new ApplicationCalls(lease.signal, run.abandon);
     // Without a store, the transaction type is undefined.
     this.checkpoints = (

@@ -23,7 +23,7 @@ export class LocalFold<State> {
 
   constructor(model: Model<State, TypedEvent>, handled: EventCatalog, defined: EventCatalog) {
     const scope = new Scope(model.of, model.checkedFilter, model.isFromTemplate);
-    this.fold = new Fold(model as Model<State, unknown>, '');
+    this.fold = new Fold(model as Model<State, unknown>);
     this.handled = handled;
     this.defined = defined;
     this.selector = scope.subtree ?? scope.fallback;

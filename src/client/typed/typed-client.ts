@@ -415,7 +415,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const { catalog, target } = this;
     return {
       decode: (event) => {
-        const typed = catalog.decode(event);
+        const typed = catalog.decode(event, this.context.stream);
         this.coverage.observe(catalog, typed.template, event);
         return typed as EventAt<Schemas, Glob>;
       },

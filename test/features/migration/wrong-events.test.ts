@@ -44,14 +44,25 @@ async function messageOf(call: Promise<unknown>, code: string): Promise<string> 
 
 test('reads, tails and aggregates name the event, its field and a remedy, and other aggregates load', async () => {
   const { store, id } = await withWrongEvent('reads');
-  const message = new RegExp(`^event ${id} .*reason: .*"flotilla erase --stream STREAM --id ${id}".*#correct-a-wrong`);
+  const message = new RegExp(`^event ${id} .*reason: .*"flotilla erase --stream reads --id ${id}".*#correct-a-wrong`);
   for (const call of [
     () => toArray(store.read()),
     () => toArray(store.tail()),
+    () => store.get(id),
     () => store.aggregate(Visit, { id: 2 }).read(),
+    () => store.aggregate('/visits/2', 0, (count) => count + 1).read(),
   ])
     await assert.rejects(call(), { code: 'UNEXPECTED_EVENT', message });
   assert.equal(await store.aggregate(Visit, { id: 3 }).read(), 'patient');
+  await follow(await messageOf(store.aggregate(Visit, { id: 2 }).read(), 'UNEXPECTED_EVENT'), 'erase', '--yes');
+  assert.equal(await store.aggregate(Visit, { id: 2 }).read(), '');
+});
+
+test('without a client, an error names no command, because the stream is unknown', async () => {
+  const { client, id } = await withWrongEvent('local');
+  const event = await client.get(id);
+  const message = /; if the event is wrong, erase it by its id \(see /;
+  assert.throws(() => events.decode(event), { code: 'UNEXPECTED_EVENT', message });
 });
 
 for (const remedy of ['skip', 'erase'])
@@ -68,7 +79,8 @@ for (const remedy of ['skip', 'erase'])
     assert.deepEqual([handled, failed[0]], [['1'], ['UNEXPECTED_EVENT', id]]);
     const { state, failure } = await projection.info();
     assert.deepEqual([state, failure?.eventId, failure?.endsRun], ['failing', id, undefined]);
-    await cli(remedy === 'skip' ? 'projection skip visits' : `erase --id ${id} --yes`);
+    const shown = await cli('projection show visits');
+    await (remedy === 'skip' ? follow(shown, 'projection skip') : follow(shown, 'erase', '--yes'));
     await projection.waitFor();
     assert.deepEqual(handled, ['1', '3']);
   });
