@@ -159,9 +159,13 @@ class ProduceRun {
     const ofLines = this.job.source !== 'arguments';
     let interruptedCode: number | undefined;
     try {
-      interruptedCode = await untilInterrupted(this.stop, () =>
-        ofLines ? this.produceLines() : this.produceArguments(),
-      );
+      interruptedCode = await untilInterrupted(this.stop, async () => {
+        try {
+          await (ofLines ? this.produceLines() : this.produceArguments());
+        } finally {
+          await this.definitions.finish();
+        }
+      });
     } catch (error) {
       if (ofLines) note(this.lines.progressText());
       throw error;
@@ -189,7 +193,11 @@ class ProduceRun {
 
   /** Resolves to undefined for non-durable events. */
   private async send(events: readonly EventInput[], conditions?: AppendOptions): Promise<Receipt | undefined> {
-    if (!this.job.nonDurable) return await this.client.append(events, conditions);
+    if (!this.job.nonDurable) {
+      const appended = this.client.append(events, conditions);
+      this.definitions.start();
+      return await appended;
+    }
     this.nodes = Math.min(this.nodes, await this.client.publish(events));
     return undefined;
   }
@@ -244,7 +252,7 @@ class ProduceRun {
     const lines = this.job.json ? events.map(jsonOf) : ids;
     if (lines.length > 0) await this.output.write(`${lines.join('\n')}\n`);
     await this.output.flush();
-    if (receipt !== undefined) await this.definitions.take(events);
+    if (receipt !== undefined) this.definitions.take(events);
   }
 
   private where(): string {

@@ -143,7 +143,8 @@ class CommandJob implements ImportJob {
     omissions.clearCounts();
     const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
     for await (const entries of entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions))) {
-      await this.definitions?.take(entries.map(({ event }) => event));
+      this.definitions?.start();
+      this.definitions?.take(entries.map(({ event }) => event));
       yield entries;
     }
   }
@@ -180,6 +181,7 @@ class CommandJob implements ImportJob {
       note(dryRun ? 'interrupted' : `interrupted: ${this.progressText(run)}`);
       return interruptedCode;
     }
+    await this.definitions?.finish();
     const { count, total = count } = counts;
     const text = dryRun ? `${count} events can be imported` : `Imported ${count} events`;
     const earlier = total > count ? `; other runs have imported ${total - count}` : '';

@@ -45,8 +45,11 @@ function setCommand(): Command {
   const run = async (settings: Settings, name: string): Promise<void> => {
     const schedule = scheduleOf(settings);
     const stored = await withClient(settings, async (client) => {
+      const definitions = new DefinitionWarnings(client);
+      definitions.start();
       const result = await client.recurring(name).set(schedule);
-      await new DefinitionWarnings(client).take([schedule.event]);
+      definitions.take([schedule.event]);
+      await definitions.finish();
       return result;
     });
     await print(settings, stored);

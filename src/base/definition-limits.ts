@@ -34,7 +34,7 @@ export const DEFINITION_LIMITS = {
   tagCheckWaitMs: 1000,
   /** A node without a replica reuses the definitions that it fetched to check appends for this long. */
   definitionsKnownMs: 1000,
-  /** An append waits this long for definitions from another process, and then does without its warning. */
+  /** How long a warning about an append waits for definitions from another process. */
   definitionsWaitMs: 3000,
   /** The `Warning` headers about definitions in one response. Common proxies refuse more than 4 KiB of headers. */
   definitionWarnings: 3,

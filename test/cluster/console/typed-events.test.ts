@@ -47,6 +47,16 @@ describe("an application's events in the console", () => {
     await tab.lists([fields.Namespace, fields.Namespace]);
   });
 
+  it('reports that it could not check an event, and still sends it', async () => {
+    await newStream('unchecked');
+    await using tab = await open('#/streams/unchecked/events');
+    await tab.page.route(/\/definitions$/, (route) => route.abort());
+    await tab.page.getByRole('button', { name: 'Produce event' }).first().click();
+    await tab.sees('Could not check', tab.dialog);
+    await tab.submit(undefined, { Namespace: '/tenants/a/visits/1/paid' });
+    await tab.lists(['/tenants/a/visits/1/paid']);
+  });
+
   it('shows all tags and buttons beside UUIDs at 1,366 pixels', async (context) => {
     const client = await newStream('uuids');
     const paid = (options = {}) =>

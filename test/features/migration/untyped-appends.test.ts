@@ -4,11 +4,12 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { after, test } from 'node:test';
+import { after, mock, type TestContext, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { defineEvents, type Grant } from '../../../src/client/index.js';
+import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
+import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
 import { RelayedCalls } from '../../../src/service/routing/relayed-calls.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
@@ -28,6 +29,18 @@ const events = defineEvents({
 const PAID = { namespace: '/visits/1/paid', data: '{"method":"cash"}' };
 const COMPLETE = { ...PAID, tags: ['till:front', 'visit:1'], metadata: { 'flotilla-version': '2' } };
 const ADVICE = /flotilla-version=2.*the tag till:VALUE and the tag visit:VALUE.*#correct-a-wrong-event/;
+
+/** Runs on the replica before it lists the definitions, whichever node the client asks. */
+let beforeLookup: (() => Promise<unknown>) | undefined;
+const { register } = Dispatcher.prototype;
+type Registration = Parameters<typeof register>;
+mock.method(Dispatcher.prototype, 'register', function (this: Dispatcher, ...[operation, handler]: Registration) {
+  const held: typeof handler = async (...args) => {
+    await beforeLookup?.();
+    return await handler(...args);
+  };
+  return register.call(this, operation, operation.relayName === 'definitions.list' ? held : handler);
+});
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 2, isSecure: true });
 after(() => cluster.close());
@@ -145,4 +158,40 @@ test('a forwarding node fetches definitions only if there are any, and survives 
   const other = await keyWith('other', { actions: ['append', 'read'], namespaces: ['/visits/**'] });
   for (const node of [1, 2]) assert.equal((await post(node, other, 'visits/events', PAID)).status, 201);
   assert.ok(names.includes('definitions.list'));
+});
+
+// These come last, because a node still forwards an abandoned lookup, which the test above would count.
+function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {
+  beforeLookup = hold;
+  context.after(() => {
+    beforeLookup = undefined;
+  });
+}
+
+test('the CLI appends while it looks up the definitions, and then warns of the events', async (context) => {
+  const isDone = async () => (await newest())?.namespace === '/last';
+  holdLookups(context, () => until('both batches are appended', isDone));
+  // Two such lines do not fit into one batch.
+  const data = 'x'.repeat(600_000);
+  const lines = [PAID.namespace, '/last'].map((namespace) => `${JSON.stringify({ namespace, data })}\n`);
+  const { code, stderr } = await cli(1, ['produce', '--ndjson'], lines.join(''));
+  assert.equal(code, 0);
+  assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*\n$/);
+});
+
+test('the CLI does not wait for a lookup that hangs', async (context) => {
+  const ended = new Promise<void>((resolve) => context.after(() => resolve()));
+  holdLookups(context, () => ended);
+  const { code, stderr } = await cli(1, ['produce', '-n', PAID.namespace, '-d', PAID.data]);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /^warning: could not check .*: no response in time\n$/);
+});
+
+test('the CLI succeeds if the lookup fails, and reports that it could not check', async (context) => {
+  holdLookups(context, () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'lost')));
+  for (const line of ['produce --ndjson', 'import -', 'recurring set nightly --every 1d -n /visits/1/paid']) {
+    const { code, stderr } = await cli(1, line.split(' '), `${JSON.stringify(PAID)}\n`);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /^warning: could not check .*lost\n$/);
+  }
 });
