@@ -137,7 +137,9 @@ export class Tail {
    */
   private async sendCheckpoint(subscription: Subscription): Promise<void> {
     const { stream, sink } = this.parts;
-    const last = logIndex(subscription.next - 1);
+    // A projection must not pass the end of its epoch, because the next one may select other events.
+    this.requireCurrent(subscription);
+    const last = logIndex(Math.min(subscription.next - 1, subscription.last));
     const isDue = this.eventsUntilCheckpoint < 0 && last >= stream.group.begin.index;
     const passed = isDue ? await lastCounterAt(stream, last) : undefined;
     if (passed !== undefined && passed > this.knownCounter) {

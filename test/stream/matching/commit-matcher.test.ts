@@ -5,6 +5,7 @@ import { GroupFeed } from '../../../src/stream/consumers/feed.js';
 import { LocalGroup } from '../../../src/stream/consumers/local-group.js';
 import { Subscription } from '../../../src/stream/matching/subscription.js';
 import { compileErasureSelector, compileFilter, packBody } from '../../../src/wire/index.js';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { finished, member, type Receiver, tail } from './consumers.js';
 
@@ -96,6 +97,31 @@ test('retention overtakes no sleeping consumer, and a sleeping tail gets checkpo
   assert.ok(stream.first.firstCounter > 50);
   assert.deepEqual([worker.counters, reader.counters, stream.state.groups.get('a')?.skipped], [[101], [101], 0]);
 });
+
+for (const isApplied of [true, false])
+  test(`a projection gets no checkpoint after the end of its epoch (applied: ${isApplied})`, async () => {
+    const { cluster, stream, append, follow } = await start([1, 2, 3]);
+    const { projections, group } = stream;
+    await finished(cluster, stream.changeSettings({ maxEvents: 1000 }));
+    const terms = { name: 'p', filter: GROUP_SETTINGS.filter, incarnation: group.incarnation, checkpoint: '' };
+    const begin = (epoch: number) => projections.change({ action: 'begin', epoch, pending: '', ...terms });
+    const epoch = await finished(cluster, begin(0));
+    const reader = await follow('/a', { checkpoints: true, fence: { epoch } });
+    reader.onEvent = () => reader.stall();
+    for (const namespace of ['/a', '/other', '/other']) await append(namespace);
+    // The followers commit without the leader's disk, so the leader cannot apply the records.
+    cluster.node(1).storage.held = !isApplied;
+    void begin(epoch);
+    await append('/selected-by-the-new-epoch');
+    assert.equal(group.commitIndex - group.state.appliedIndex, isApplied ? 0 : 2);
+    reader.resume();
+    await cluster.settle();
+    cluster.node(1).storage.release();
+    await cluster.advance(100);
+    assert.equal(reader.failure?.code, 'CONDITION_FAILED');
+    const checkpoints = reader.parts.flatMap((part) => (part.kind === 'checkpoint' ? part.id.counter : []));
+    assert.deepEqual(checkpoints, isApplied ? [] : [3]);
+  });
 
 test('a stalled tail does not get a match that was erased meanwhile', async () => {
   const { cluster, stream, append, follow } = await start();

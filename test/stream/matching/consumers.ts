@@ -27,6 +27,8 @@ export class Receiver {
   stalled: Promise<void> | undefined;
   resume = (): void => undefined;
   leave = (): void => undefined;
+  /** Called while a tail sends an event. */
+  onEvent = (): void => undefined;
 
   stall(): void {
     this.stalled ??= new Promise((resolve) => {
@@ -50,7 +52,10 @@ export function tail(stream: Stream, request: Partial<ReadRequest>, scope?: read
   const within = scope && { ...compileNamespaces({ globs: scope }), globs: scope };
   const send = (part: ReadPart): Promise<void> | undefined => {
     receiver.parts.push(part);
-    for (const { counter } of eventsIn(part, false)) receiver.counters.push(counter);
+    for (const { counter } of eventsIn(part, false)) {
+      receiver.counters.push(counter);
+      receiver.onEvent();
+    }
     return receiver.stalled;
   };
   new ReadSession({
