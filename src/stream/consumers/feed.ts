@@ -68,6 +68,10 @@ export class GroupFeed {
     return this.subscription.isAwake;
   }
 
+  get isAtEnd(): boolean {
+    return this.through >= this.log.group.state.machine.lastCounter;
+  }
+
   /** Moves {@link through} past the events that did not match while the feed slept. Do not call it during a read. */
   skipUnmatched(): void {
     const { group } = this.log;
@@ -75,6 +79,17 @@ export class GroupFeed {
     const { lastCounter, ancestry } = group.state.machine;
     const unread = next > last ? lastCounter + 1 : group.cachedRecordAt(next)?.firstCounter;
     if (unread !== undefined) this.through = Math.max(this.through, ancestry.lastThrough(unread - 1));
+  }
+
+  /** Whether the feed passes new events that do not match, without a read. */
+  get isFollowing(): boolean {
+    return !this.subscription.isBehind;
+  }
+
+  /** Keeps the position until the next read. Do not call it during a read. */
+  stopFollowing(): void {
+    this.skipUnmatched();
+    this.subscription.fallBehind();
   }
 
   /** Whether some unread events are already settled. */
@@ -95,7 +110,7 @@ export class GroupFeed {
     const { group } = this.log;
     const { firstCounter, index } = firstOf(group);
     this.skipUnmatched();
-    if (this.through >= group.state.machine.lastCounter) {
+    if (this.isAtEnd) {
       this.isLocated = true;
       subscription.passed(logIndex(subscription.last + 1));
       return [];

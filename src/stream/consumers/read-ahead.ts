@@ -191,6 +191,7 @@ export class GroupReadAhead {
       } else if (!wantsEvents || !this.makeRoom()) {
         if (wantsEvents) this.options.progress.unblock();
         if (this.isBlocked) this.watchFull();
+        if (this.followsAlone) this.feed.stopFollowing();
         await new Promise<void>((resolve) => {
           this.resume = resolve;
           this.filled();
@@ -246,8 +247,14 @@ export class GroupReadAhead {
     while (this.filling.length > 0) this.filling.pop()?.();
   }
 
+  /** Without consumers, the position must not move, because the next one may have a wider filter. */
+  private get followsAlone(): boolean {
+    return this.options.dispatcher.members.size === 0 && this.feed.isFollowing;
+  }
+
   private get hasWork(): boolean {
     const { signal, log } = this.options;
+    if (this.followsAlone) return true;
     if (this.filling.length > 0 || firstOf(log.group).firstCounter !== this.firstCounter) return true;
     return signal.aborted || this.wantsEvents || this.wantsDue || this.options.lanes.parkedHolds?.wantsRead === true;
   }
@@ -256,7 +263,9 @@ export class GroupReadAhead {
     const { members, readyCount } = this.options.dispatcher;
     if (members.size + this.filling.length === 0) return false;
     if (readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
-    return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
+    // A feed that has stopped following is always awake, so `fill` compares its position instead.
+    const hasUnread = (members.size > 0 && this.feed.hasMore) || (this.filling.length > 0 && !this.feed.isAtEnd);
+    return hasUnread || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
   }
 
   private get demand(): Demand {

@@ -361,6 +361,7 @@ export class Runner {
     if (!this.dispatcher.members.delete(member)) return;
     member.credit = 0;
     this.settlements.revoke(member, isDismissed);
+    this.workingSet.wake();
     this.dispatchTask.schedule();
     this.scheduleIdleStop();
   }

@@ -82,6 +82,22 @@ test('the positions of sleeping consumer groups advance, in one log entry', asyn
   assert.equal(stream.group.commitIndex, commitIndex + 1);
 });
 
+test('a consumer group without consumers passes no event, since its next release may select it', async () => {
+  const { cluster, stream, append, join } = await start();
+  const worker = await join('a', '/old');
+  await append('/other');
+  worker.leave();
+  await cluster.settle();
+  await append('/new');
+  await cluster.advance(3 * LIMITS.groupPositionMs);
+  assert.equal(stream.state.groups.get('a')?.position, 1);
+
+  const next = await join('a', '/old');
+  for (const namespace of ['/old', '/other']) await append(namespace);
+  await cluster.advance(3 * LIMITS.groupPositionMs);
+  assert.deepEqual([next.counters, stream.state.groups.get('a')?.position], [[3], 4]);
+});
+
 test('retention overtakes no sleeping consumer, and a sleeping tail gets checkpoints', async () => {
   const { cluster, stream, append, join, follow } = await start();
   await finished(cluster, stream.changeSettings({ maxEvents: 20 }));

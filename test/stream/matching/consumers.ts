@@ -94,5 +94,6 @@ export async function member(stream: Stream, name: string, filter: object, holds
     },
   });
   handle.grant(1000);
+  receiver.leave = () => handle.leave();
   return receiver;
 }
