@@ -151,6 +151,29 @@ test('a stalled tail does not get a match that was erased meanwhile', async () =
   assert.deepEqual(reader.counters, [2]);
 });
 
+test('a stalled tail does not get a match that retention removed meanwhile', async () => {
+  const { cluster, stream, append, follow } = await start();
+  await finished(cluster, stream.changeSettings({ maxEvents: 1 }));
+  const reader = await follow('/a');
+  reader.stall();
+  for (const namespace of ['/a', '/other', '/other']) await append(namespace);
+  await cluster.advance(3000);
+  reader.resume();
+  await cluster.advance(100);
+  assert.deepEqual([reader.counters, reader.failure?.code], [[], 'POSITION_REMOVED']);
+});
+
+test('a consumer group is woken when a committed match is applied', async () => {
+  const { cluster, stream, append, join } = await start([1, 2, 3]);
+  const worker = await join('a', '/a');
+  cluster.node(1).storage.held = true;
+  await append('/a');
+  assert.deepEqual([stream.group.commitIndex - stream.state.appliedIndex, worker.counters], [1, []]);
+  cluster.node(1).storage.release();
+  await cluster.settle();
+  assert.deepEqual(worker.counters, [1]);
+});
+
 test('a stalled tail keeps a limited amount of matches, and misses none', async () => {
   const { cluster, stream, append, follow } = await start();
   const reader = await follow('/a');
