@@ -85,7 +85,10 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   ],
   'src/raft-group/lagging.ts': ["export { lag } from './storage.js';\n", 'group-stands-alone'],
   'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
-  'src/stream/reads-tree.ts': ["export { parts } from './event-index/index-tree.js';\n", 'index-tree-stays-inside'],
+  'src/stream/reads-tree.ts': [
+    "export { parts } from './event-index/tree/index-tree.js';\n",
+    'index-tree-stays-inside',
+  ],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
 test('the import rules detect each deliberately added violation', async () => {

@@ -93,9 +93,9 @@ for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
     await fixture.start();
     const client = fixture.client();
     const { id: endAt } = await client.produce(EVENT);
+    const all = existsSync(join(backupDirectory, '@streams')) ? ['--all'] : [];
     if (url) await untilUploaded(client, { url });
     else {
-      const all = existsSync(join(backupDirectory, '@streams')) ? ['--all'] : [];
       const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address]);
       assert.deepEqual([code, stderr], [0, '']);
     }
@@ -104,5 +104,11 @@ for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
       (await toArray(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
     assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), expectedWarnings]);
     const findings = (await client.diagnose()).filter(({ check, stream }) => check === 'backup' && stream !== 'copy');
-    assert.deepEqual(findings, []);
+    // The backups of the other streams are as old as the fixture, which doctor rightly reports after a day.
+    const isLeftOut = ({ stream, evidence }: (typeof findings)[number]): boolean =>
+      !url && all.length === 0 && stream !== 'default' && evidence.startsWith('a total loss would cost');
+    assert.deepEqual(
+      findings.filter((finding) => !isLeftOut(finding)),
+      [],
+    );
   });
