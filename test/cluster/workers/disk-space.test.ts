@@ -154,7 +154,9 @@ test(
     );
     await until('the handlers run', () => workers.every(({ runs }) => runs.length === 1));
     await fill(cluster, 'full', cluster.nodes.slice(1));
-    assert.match(await blocked(client.group('g0')), /majority/);
+    // A node of 0.5.0 that relays the call drops the reason.
+    const atLeader = cluster.client({ hosts: cluster.node(1).address });
+    assert.match(await blocked(atLeader.group('g0')), /majority/);
     await fill(cluster, 'low', [cluster.node(1)]);
     open();
     await until('the leader responds', () => outcomes.length === 2);
