@@ -160,7 +160,7 @@ export class Epoch<Out, Transaction> {
     throw new FlotillaError('POSITION_REMOVED', `${what} is no longer retained`);
   }
 
-  private async readFrom(position: string | undefined): Promise<'ended' | 'erased'> {
+  private async readFrom(position: string | undefined): Promise<'ended' | 'outdated'> {
     const { checkpoints, lease } = this;
     const { definition, options, retries, stop } = this.run;
     const { batchSize = LIMITS.projectionBatchEvents } = options;
@@ -193,12 +193,22 @@ export class Epoch<Out, Transaction> {
       // A full feed has stopped reading, so only a commit reveals that the epoch has ended.
       if (feed.isPaused && lease.uncommittedEvents > 0) await lease.flush();
       // Each feed delivers at least one batch, so that a series of erasures cannot stall the projection.
-      if (batch === undefined || feed.isClosed || !feed.predates(lease.erasureGeneration)) continue;
+      if (batch === undefined || feed.isClosed || !this.isOutdated(feed)) continue;
       feed.close();
-      return 'erased';
+      return 'outdated';
     }
     if (!this.mayGrow && !this.calls.signal.aborted) await this.commitSkippedEnd();
     return 'ended';
+  }
+
+  /**
+   * Whether a feed may hold erased events, or the client has moved to a node that responds, usually the leader. There,
+   * the events share messages with the client's other calls.
+   */
+  private isOutdated(feed: ProjectionFeed): boolean {
+    const { address, erasureGeneration } = this.lease;
+    const hasMoved = address !== feed.home && address === this.run.definition.context.hosts.preferred;
+    return hasMoved || feed.predates(erasureGeneration);
   }
 
   private async handle(batch: Batch): Promise<void> {

@@ -76,6 +76,8 @@ class PositionedTail extends EventRead {
 /** Reads ahead while the handler works, so that batches grow when events arrive faster than they are committed. */
 export class ProjectionFeed {
   readonly batchSize: number;
+  /** The node that the client preferred when the read began. */
+  readonly home: string;
   private readonly stop = new AbortController();
   private readonly tail: PositionedTail;
   private readonly events: Event[] = [];
@@ -90,6 +92,7 @@ export class ProjectionFeed {
 
   constructor(context: ClientContext, options: FeedOptions) {
     this.batchSize = options.batchSize;
+    this.home = context.hosts.preferred;
     this.tail = new PositionedTail(context, options, this.stop.signal);
     void this.read(context);
   }

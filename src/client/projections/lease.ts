@@ -39,6 +39,8 @@ export class Lease {
   uncommittedEvents = 0;
   /** The highest generation in any response. Responses can overtake each other. */
   erasureGeneration = 0;
+  /** The node that last confirmed the lease. */
+  address: string | undefined;
   private readonly context: ClientContext;
   private readonly leaseMs: number;
   private readonly lost = new AbortController();
@@ -176,9 +178,11 @@ export class Lease {
     const { context } = this;
     const { signal } = this.closed;
     const delayMs = request.commit?.deferrable ? LIMITS.checkpointDelayMsMax : 0;
-    return withRetry(context, { isRead: true, signal }, (retry) => {
+    return withRetry(context, { isRead: true, signal }, async (retry) => {
       const limits = { timeoutMs: retry.attemptTimeoutMs() + delayMs, signal };
-      return callNode(context, retry.address, PROJECTION, 'updateProjection', request, limits);
+      const response = await callNode(context, retry.address, PROJECTION, 'updateProjection', request, limits);
+      this.address = retry.address;
+      return response;
     });
   }
 

@@ -71,6 +71,28 @@ async function staleInstance(cluster: Cluster): Promise<void> {
   assert.deepEqual(database.tables.counters, [1, 2, 3, 4, 5]);
 }
 
+async function movingProjection(cluster: Cluster): Promise<void> {
+  const leader = await cluster.leader();
+  const follower = cluster.node(leader === cluster.node(1) ? 2 : 1);
+  const reads = async () => /^flotilla_read_streams (\d+)$/m.exec((await follower.http('/metrics'))?.text ?? '')?.[1];
+  const client = cluster.client({ hosts: follower.address });
+  const projection = client.projection('moving', { glob: '/moving' });
+  const handled: string[] = [];
+  const stop = new AbortController();
+  const running = projection.run((events) => handled.push(...events.map(({ id }) => id)), { signal: stop.signal });
+  await until('the projection reads from the follower', async () => (await reads()) === '1');
+  const sent: string[] = [];
+  await until('the projection has left the follower', async () => {
+    sent.push((await client.produce({ namespace: '/moving' })).id);
+    return (await reads()) === '0';
+  });
+  sent.push((await client.produce({ namespace: '/moving' })).id);
+  await projection.waitFor();
+  stop.abort();
+  await running;
+  assert.deepEqual(handled, sent);
+}
+
 async function invalidSnapshots(cluster: Cluster, lastId: string): Promise<void> {
   const raw = cluster.node(1).connect();
   const valid = {
@@ -150,6 +172,7 @@ test(
     await context.test('the CLI lists recorded definitions', () => definitionsByCommand(cluster));
     await context.test('a stale instance commits nothing', () => staleInstance(cluster));
     await context.test('projections and snapshots survive a leader restart', () => lostLeader(cluster));
+    await context.test('a projection moves to the leader with its client', () => movingProjection(cluster));
     await context.test('invalid snapshots are rejected', () => invalidSnapshots(cluster, lastId));
   }),
 );
