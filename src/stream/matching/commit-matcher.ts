@@ -108,8 +108,10 @@ export class CommitMatcher implements MatchedLog {
     const isNew = commitIndex > this.committed;
     if (isNew) this.matchThrough(commitIndex);
     if (isNew || this.applied !== this.seen.appliedIndex) this.checkState();
+    if (!isNew) return;
+    this.pacer.onCommit();
     // Keeps the leader's commit notices coming.
-    if (isNew) this.group.expectCommits();
+    this.group.expectCommits();
   }
 
   stop(): void {

@@ -12,6 +12,8 @@ interface Sleeper {
 }
 
 const RESOLVED = Promise.resolve();
+/** The share of a pause after which {@link Pacer.onCommit} ends it. */
+const EARLIEST_SHARE = 0.7;
 
 /** Wakes consumers in rounds. During the pause after a round, they collect events that then share a message. */
 export class Pacer {
@@ -21,6 +23,7 @@ export class Pacer {
   private state: 'idle' | 'pausing' | 'waking' = 'idle';
   private timer: Timer | undefined;
   private pausedUntilMs = 0;
+  private earliestMs = 0;
 
   constructor(clock: Clock, pacing: Pacing) {
     this.clock = clock;
@@ -49,6 +52,11 @@ export class Pacer {
     this.startRound();
   }
 
+  /** Ends a pause that is nearly over, so that the round shares its messages with the receipts of this commit. */
+  onCommit(): void {
+    if (this.state === 'pausing' && this.clock.nowMs() >= this.earliestMs) this.hurry();
+  }
+
   private planRound(): void {
     const waitMs = this.pausedUntilMs - this.clock.nowMs();
     this.state = waitMs < 1 ? 'waking' : 'pausing';
@@ -59,7 +67,9 @@ export class Pacer {
 
   private readonly startRound = (): void => {
     this.state = 'waking';
-    this.pausedUntilMs = this.clock.nowMs() + this.pacing.pauseMs(this.due.size);
+    const [nowMs, pauseMs] = [this.clock.nowMs(), this.pacing.pauseMs(this.due.size)];
+    this.pausedUntilMs = nowMs + pauseMs;
+    this.earliestMs = nowMs + EARLIEST_SHARE * pauseMs;
     this.wakeSome(this.due.size);
   };
 

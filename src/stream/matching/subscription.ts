@@ -106,7 +106,7 @@ export class Subscription {
       this.schedule(match.record.index);
     }
     const { isUrgent } = this.terms;
-    if (isUrgent === undefined || this.isAwake || this.isUrgent || !this.pacer.isPausing || !isUrgent(match)) return;
+    if (isUrgent === undefined || this.isUrgent || !this.pacer.isPausing || !isUrgent(match)) return;
     this.isUrgent = true;
     this.schedule(match.record.index);
   }

@@ -125,7 +125,8 @@ export class CheckpointCommitter {
     try {
       const { index } = await append(checkpointProgress(group.term, { name, epoch, expected, checkpoint }));
       await group.state.reachedByProposal(index);
-      for (const watcher of projections.watchers) watcher();
+      // Only waiters watch for a shared checkpoint, and notifying costs time for each projection.
+      if (this.commitsOf(projection).waiters > 0) for (const watcher of projections.watchers) watcher();
     } catch (error) {
       // A nearly full disk still accepts a `projection` record.
       if (!(error instanceof FlotillaError) || error.code !== 'DISK_NEARLY_FULL') throw error;

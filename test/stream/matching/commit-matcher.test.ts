@@ -221,6 +221,15 @@ test('only a busy leader collects the events of several commits for its consumer
   assert.deepEqual(busy.counts(), [3, 3, 3, 3]);
 });
 
+test('a commit ends a pause that is nearly over', async () => {
+  const busy = await withFourGroups(true);
+  await busy.append('/second');
+  await busy.cluster.advance(8);
+  assert.deepEqual(busy.counts(), [1, 1, 1, 1]);
+  await busy.append('/third');
+  assert.deepEqual(busy.counts(), [3, 3, 3, 3]);
+});
+
 test("a busy leader delays neither an ordering key's next job nor a caller that waits for a projection", async () => {
   const keyed = await withFourGroups(true);
   const reads = mock.method(GroupFeed.prototype, 'read');
