@@ -1,4 +1,5 @@
 import type { Replication } from '../cluster/index.js';
+import { lacksIndex } from '../stream/index.js';
 
 export interface IndexBuild {
   readonly stream: string;
@@ -12,10 +13,10 @@ export interface IndexBuild {
 export function indexBuilds({ cluster, streams }: Replication): IndexBuild[] {
   return cluster.state.streams.flatMap(({ name, group }) => {
     const replica = streams.get(group);
-    if (replica?.index.isIncomplete !== true) return [];
-    const { progress, hasFailed } = replica.index;
+    if (replica === undefined || !lacksIndex(replica.index.state)) return [];
+    const { progress, state } = replica.index;
     const isServed = replica.group.role !== 'leader';
-    const alone = hasFailed ? 'scan the log' : 'wait or fail with NOT_READY';
+    const alone = state === 'failed' ? 'scan the log' : 'wait or fail with NOT_READY';
     const effect = `requests that need it ${isServed ? 'go to the leader' : alone}`;
     return { stream: name, isServed, report: `the index of stream "${name}" is being built (${progress}); ${effect}` };
   });

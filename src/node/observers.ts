@@ -19,6 +19,11 @@ import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 import { mirrorDeprecated } from './compat/deprecated-metrics.js';
 
 const LOGGED_RANGES = 100;
+const INDEX_PROGRESS = {
+  build: { running: 'building the index', ended: 'the index has caught up' },
+  repair: { running: 'index repair in progress', ended: 'index repair finished' },
+  conversion: { running: 'index conversion in progress', ended: 'index conversion finished' },
+};
 
 /** Records a Raft group's events in the node-wide metrics and logs the important ones. */
 export function observeGroup(
@@ -73,10 +78,10 @@ export function observeStream(
   return {
     removed: (events) => metrics.eventsRemoved.inc(events),
     index: {
-      building: (remainingEvents, progress) =>
+      progress: (kind, remainingEvents, progress) =>
         logger.info(
           { group, remainingEvents, progress },
-          remainingEvents > 0 ? 'building the index' : 'the index has caught up',
+          INDEX_PROGRESS[kind][remainingEvents > 0 ? 'running' : 'ended'],
         ),
       discarded: (reason) => {
         metrics.indexRebuilds.inc();
@@ -86,11 +91,6 @@ export function observeStream(
         metrics.indexRebuilds.inc();
         logger.warn({ group, reason }, 'a file of the index is corrupt; rebuilding it from the log');
       },
-      rebuilding: (kind, remainingEvents, progress) =>
-        logger.info(
-          { group, remainingEvents, progress },
-          `index ${kind} ${remainingEvents > 0 ? 'in progress' : 'finished'}`,
-        ),
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
     },
     schedule: {

@@ -38,7 +38,7 @@ export class AggregateSnapshots {
 
   /** Whether a snapshot can be saved now and would then be found. */
   get isAvailable(): boolean {
-    return this.options.activeVersion.has(FEATURES.snapshots) && this.index.isUsable;
+    return this.options.activeVersion.has(FEATURES.snapshots) && this.index.actionFor('optional') === 'serve';
   }
 
   /** A number that changes whenever the snapshots are discarded. It is 0 until cluster version 5 is active. */

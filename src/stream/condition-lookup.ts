@@ -207,8 +207,8 @@ export class ConditionLookup {
   private staleBasis(conditions: readonly AppendCondition[]): FlotillaError | undefined {
     const { group } = this.options;
     for (const condition of conditions) {
-      const { erasureGeneration, retainedFrom } = condition.terms;
-      if (erasureGeneration !== undefined && this.mayBeErased(condition, erasureGeneration)) {
+      const { erasureGeneration: revision, retainedFrom } = condition.terms;
+      if (revision !== undefined && this.mayBeErased(condition, revision)) {
         const message = 'events were erased after the read that this append is based on; nothing was appended';
         return new FlotillaError('CONDITION_FAILED', message, { reason: 'EVENTS_ERASED' });
       }
@@ -221,13 +221,13 @@ export class ConditionLookup {
     return undefined;
   }
 
-  private mayBeErased(condition: AppendCondition, generation: number): boolean {
+  private mayBeErased(condition: AppendCondition, revision: number): boolean {
     const { group, erasedKeys } = this.options;
     const { erasureIndex, revisionIndex } = group.state.machine;
-    // Added tags also start a generation. `LinkAdmission` checks those.
+    // Added tags also start a revision. `LinkAdmission` checks those.
     return (
-      generation > revisionIndex + 1 ||
-      (generation <= erasureIndex && erasedKeys.mayAffect(group.term, generation, condition))
+      revision > revisionIndex + 1 ||
+      (revision <= erasureIndex && erasedKeys.mayAffect(group.term, revision, condition))
     );
   }
 

@@ -88,7 +88,7 @@ export class EventLookup {
     const { group, index } = this;
     // Use the index only if it is already open. An unfiltered read calls this for its first and last event, and should
     // neither open the index nor wait for it.
-    const page = index.isOpen ? await index.queryAvailable(0, (view) => view.locate(sought)) : undefined;
+    const page = index.state === 'closed' ? undefined : await index.queryAvailable(0, (view) => view.locate(sought));
     if (page !== undefined && page.index <= group.commitIndex)
       return { id: { counter: sought, actor: page.actor }, index: page.index };
     return locateIn(await this.read(sought, page?.index), sought);

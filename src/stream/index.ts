@@ -22,7 +22,7 @@ export { PurgeProof } from './erasure/purge-proof.js';
 export { asRestored, countBlanks, findingBlanks, purgeRecord, purgingRecord } from './erasure/purged-record.js';
 export type { PurgeProgress } from './erasure/purger.js';
 export { mayQuoteEvents } from './erasure/quoting-records.js';
-export { FORWARDABLE, IndexNotReady, needsIndex, type Search } from './event-index/index.js';
+export { FORWARDABLE, IndexNotReady, lacksIndex, needsIndex, type Search } from './event-index/index.js';
 export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
 export type { MatchStep } from './matching/matches.js';

@@ -251,9 +251,9 @@ export class Stream {
 
   /**
    * A number that changes when events are erased or gain tags. Read it before reading events. Undefined until cluster
-   * version 5 is active, because an older leader might ignore it.
+   * version 5 is active, because an older leader might ignore it. The protocol calls it `erasureGeneration`.
    */
-  get erasureGeneration(): number | undefined {
+  get revision(): number | undefined {
     const { revisionIndex } = this.state;
     return revisionIndex > 0 || this.options.activeVersion.has(FEATURES.erasure) ? revisionIndex + 1 : undefined;
   }

@@ -66,12 +66,12 @@ test('a link fails only the conditions on its tags that were read before it, als
     const conditions = compileConditions([{ globs: [], after: idOf(3), ...terms }]);
     return done(cluster, cluster.stream(leader).submit(batch(1), { conditions }));
   };
-  const { erasureGeneration } = cluster.stream(1);
+  const { revision: erasureGeneration } = cluster.stream(1);
   await tag(cluster, [1], () => 'a');
   await assert.rejects(append(1, { tags: ['a'], erasureGeneration }), FAILED);
   await assert.rejects(append(1, { tags: ['a'], after: undefined }), FAILED);
   await append(1, { tags: ['b'], erasureGeneration });
-  await append(1, { tags: ['a'], erasureGeneration: cluster.stream(1).erasureGeneration });
+  await append(1, { tags: ['a'], erasureGeneration: cluster.stream(1).revision });
   // The leader remembers event 4 without this tag.
   await tag(cluster, [4], () => 'c');
   await assert.rejects(append(1, { tags: ['c'] }), FAILED);
@@ -88,7 +88,7 @@ test('a link fails only the conditions on its tags that were read before it, als
 test('an erasure fails a condition that was read after a link, and a link that was prepared before it', async () => {
   const { cluster, stream } = await filled(deposit, 64 * 1024, 100);
   await tag(cluster, [1, 2], () => 'a');
-  const [{ erasureGeneration }, basis] = [stream, stream.state.revisionIndex];
+  const [{ revision: erasureGeneration }, basis] = [stream, stream.state.revisionIndex];
   const selector = compileErasureSelector({ ids: ['1.1'] });
   await done(cluster, stream.eraser.erase({ selector, account: '', reason: '' }));
   const conditions = compileConditions([{ globs: [], tags: ['a'], after: idOf(2), erasureGeneration }]);

@@ -121,11 +121,6 @@ export class Epoch<Out, Transaction> {
     return this.run.definition.growFilter && this.lease.status.details !== undefined;
   }
 
-  /** From cluster version 6, the node ends the read with the epoch, so that batches need no confirmation. */
-  private get isFenced(): boolean {
-    return this.lease.status.defersCommits;
-  }
-
   private async follow(): Promise<void> {
     const { checkpoints, lease, calls } = this;
     const { reset } = this.run.options;
@@ -174,7 +169,7 @@ export class Epoch<Out, Transaction> {
       position,
       batchSize,
       reportsEnd,
-      isFenced: this.isFenced,
+      isFenced: this.lease.status.fencesReads,
     });
     this.feed = feed;
     const start = await feed.started();
@@ -206,9 +201,9 @@ export class Epoch<Out, Transaction> {
    * the events share messages with the client's other calls.
    */
   private isOutdated(feed: ProjectionFeed): boolean {
-    const { address, erasureGeneration } = this.lease;
+    const { address, erasureRevision } = this.lease;
     const hasMoved = address !== feed.home && address === this.run.definition.context.hosts.preferred;
-    return hasMoved || feed.predates(erasureGeneration);
+    return hasMoved || feed.predates(erasureRevision);
   }
 
   private async handle(batch: Batch): Promise<void> {
@@ -217,7 +212,8 @@ export class Epoch<Out, Transaction> {
     // Events past the stream end in the leader's last response may follow a change that ended this epoch. A grown
     // filter would then miss some of them, and a seek would apply them to the application's database a second time.
     const mustBeCurrent = this.mayGrow || (options.checkpoint !== undefined && batch.events.length > 0);
-    if (mustBeCurrent && !this.isFenced && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
+    if (mustBeCurrent && !lease.status.fencesReads && counterOf(batch.position) > lease.latest.endCounter)
+      await lease.confirm();
     const { sources, events, rejected } = this.decoder.decode(this.toHandle(batch.events));
     const position = rejected === undefined ? batch.position : sources.at(-1)?.id;
     this.warnOfUnselected(sources);

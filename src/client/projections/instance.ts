@@ -185,10 +185,10 @@ export class Instance<Out, Transaction> {
     const callOptions = { isRead: true, skipsVersionCheck, signal: this.abandon.signal };
     const send = async (replays: proto.ReplaySupport | undefined): Promise<Status> =>
       statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', { replays, ...request }, callOptions));
-    if (!(last?.defersCommits ?? (await isActive(context, FEATURES.workerDefinitions, callOptions.signal)))) {
+    if (!(last?.supportsReplays ?? (await isActive(context, FEATURES.workerDefinitions, callOptions.signal)))) {
       const status = await send(undefined);
       // A new cluster activates its version during that call.
-      if (!status.defersCommits) return status;
+      if (!status.supportsReplays) return status;
     }
     const kinds = this.hasSentDefinitions ? undefined : this.definition.kinds;
     const status = await send({

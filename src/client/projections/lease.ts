@@ -37,8 +37,8 @@ export class Lease {
   hasStarted = false;
   /** The number of handled events after the committed checkpoint. */
   uncommittedEvents = 0;
-  /** The highest generation in any response. Responses can overtake each other. */
-  erasureGeneration = 0;
+  /** The revision of the stream that its last known erasure began. Responses can overtake each other. */
+  erasureRevision = 0;
   /** The node that last confirmed the lease. */
   address: string | undefined;
   private readonly context: ClientContext;
@@ -213,7 +213,7 @@ export class Lease {
         this.committed = status.checkpoint;
         this.isCommitDue = false;
       }
-      this.erasureGeneration = Math.max(this.erasureGeneration, status.erasureGeneration);
+      this.erasureRevision = Math.max(this.erasureRevision, status.erasureGeneration);
       if (status.endCounter >= this.latest.endCounter) this.latest = status;
       this.validUntilMs = Math.max(this.validUntilMs, sentMs + this.leaseMs);
     } catch (error) {

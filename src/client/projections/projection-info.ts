@@ -65,11 +65,17 @@ export interface ProjectionInfo extends FilterInfo {
 
 export interface Status extends Omit<proto.Projection, 'filter'> {
   readonly filter: FilterInfo;
+  /** Whether the node accepts the definitions that replays need. */
+  readonly supportsReplays: boolean;
+  /** Whether the node ends a read with its epoch, so that batches need no confirmation. */
+  readonly fencesReads: boolean;
 }
 
 export function statusOf({ projection }: proto.GetProjectionResponse): Status {
   if (projection?.filter === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a projection');
-  return { ...projection, filter: filterInfoFrom(projection.filter) };
+  // Cluster version 6 introduced all three, and the protocol reports only one.
+  const { defersCommits: supportsReplays, defersCommits: fencesReads } = projection;
+  return { supportsReplays, fencesReads, ...projection, filter: filterInfoFrom(projection.filter) };
 }
 
 export function counterOf(id: string): number {

@@ -383,8 +383,8 @@ export class StreamMachine implements StateMachine {
     return logIndex(Math.max(this.erasureIndex, this.state.links?.index ?? 0));
   }
 
-  /** Changes with each erasure. It starts at 1, because 0 stands for a node that does not report it. */
-  get erasureGeneration(): number {
+  /** The `Stream.revision` that the last erasure began. A read with a lower one may have returned erased events. */
+  get erasureRevision(): number {
     return this.erasureIndex + 1;
   }
 

@@ -61,7 +61,7 @@ function storedStatus(context: LeaseContext, projection: Projection, recipient?:
     defersCommits: defersCommits(view),
     endCounter: stream.state.lastCounter,
     ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
-    ...(stream.state.erasureIndex > 0 && { erasureGeneration: stream.state.erasureGeneration }),
+    ...(stream.state.erasureIndex > 0 && { erasureGeneration: stream.state.erasureRevision }),
   };
   if (instance === recipient) {
     // Another account uses the same instance name. The recipient must not conclude that it is active.

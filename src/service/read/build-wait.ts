@@ -1,33 +1,45 @@
-/**
- * How a read waits for the build of an index. The TypeScript client gives up on a node whose first response is late,
- * but only a read without a response can be forwarded. So its reads start once no other node can serve them, and wait
- * after that.
- */
 import { LIMITS } from '../../base/index.js';
 import { IndexNotReady } from '../../stream/index.js';
-import type { ReadPlan } from './read-request.js';
-import { mayBeShort } from './short-read.js';
 import type { ReadParts } from './stepwise-read.js';
 
-/** The longest wait before the first response. Other callers wait until their own timeout. */
-export function startWaitMs({ rows, packed, tail }: ReadPlan): number {
-  return rows || packed || tail ? LIMITS.indexRetriedWaitMs : Number.POSITIVE_INFINITY;
-}
+/** Who sent a read. The protocol has no field for that, so it follows from the options. */
+type ReadCaller =
+  /** Loads an aggregate and retries. Commands keep arriving, so their loads would use up the limit on open reads. */
+  | 'command'
+  /** Gives up on a node whose first response is late, and retries after NOT_READY. */
+  | 'retrying'
+  /** Gives up on a node whose first response is late, but may not retry. */
+  | 'impatient'
+  /** Waits until its own timeout. */
+  | 'patient';
 
-/** Whether a read that has started waits as long as necessary. Otherwise the client soon tries again. */
-export function waitsOnceStarted({ plan, stream }: ReadParts): boolean {
-  // Only the callers that ask for rows are known to retry.
-  return plan.tail || !plan.rows || (stream.group.membership.voters.length === 1 && !isCommandLoad(plan));
-}
+/**
+ * How a read waits if the state of the index refuses requests. Only a read without a response can be forwarded, so a
+ * caller that needs an early response gets it once no other node can serve the read, and waits after that.
+ */
+export class BuildWait {
+  private readonly caller: ReadCaller;
+  private readonly stream: ReadParts['stream'];
 
-/** Whether a read should start and then wait, instead of failing with this error. */
-export function startsDespite(error: unknown, parts: ReadParts): boolean {
-  if (!(error instanceof IndexNotReady) || error.forwardTo !== undefined) return false;
-  // A node sets a delay when it no longer expects another replica to take over.
-  return waitsOnceStarted(parts) || (error.retryAfterMs !== undefined && !isCommandLoad(parts.plan));
-}
+  constructor({ plan, stream }: ReadParts, mayBeShort: boolean) {
+    this.stream = stream;
+    if (plan.rows && !plan.tail) this.caller = mayBeShort && plan.consistency === 'local' ? 'command' : 'retrying';
+    else this.caller = plan.packed || plan.tail ? 'impatient' : 'patient';
+  }
 
-/** Commands keep arriving during a build, so their loads would use up the node's limit on open reads. */
-function isCommandLoad(plan: ReadPlan): boolean {
-  return plan.consistency === 'local' && mayBeShort(plan);
+  /** The longest wait before the first response. */
+  get startWaitMs(): number {
+    return this.caller === 'patient' ? Number.POSITIVE_INFINITY : LIMITS.indexRetriedWaitMs;
+  }
+
+  /** Whether the read waits as long as necessary after its first response. Otherwise its client soon tries again. */
+  waitsOnceStarted(isLastResort: boolean = this.stream.group.membership.voters.length === 1): boolean {
+    return this.caller === 'retrying' ? isLastResort : this.caller !== 'command';
+  }
+
+  /** Whether the read should start and then wait, instead of failing with this error. */
+  startsDespite(error: unknown): boolean {
+    if (!(error instanceof IndexNotReady) || error.forwardTo !== undefined) return false;
+    return this.waitsOnceStarted() || this.waitsOnceStarted(error.isLastResort);
+  }
 }

@@ -69,7 +69,7 @@ export class LatestEvents {
     while (this.counters.length === 0 && this.rest !== undefined) {
       const { rest, stream } = this;
       // Without the index, each walk would scan the log.
-      if (this.untilListing > 0 && stream.index.isUsable) await this.walk(rest);
+      if (this.untilListing > 0 && stream.index.actionFor('optional') === 'serve') await this.walk(rest);
       else await this.tryListing(rest);
       if (rest.afterCounter + 1 < stream.first.firstCounter) await this.refuseGap();
     }
@@ -125,7 +125,7 @@ export class LatestEvents {
   }
 
   private async tryListing(stretch: Stretch): Promise<void> {
-    const { isUsable } = this.stream.index;
+    const isUsable = this.stream.index.actionFor('optional') === 'serve';
     const namesMax = isUsable ? this.namesMax : Number.POSITIVE_INFINITY;
     // A short listing from the index does not need one of the node's listing slots.
     let isListed = isUsable && (await this.list(stretch, Math.min(namesMax, LIMITS.listedNamespaces)));

@@ -3,7 +3,7 @@ import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
 import type { SnapshotAccess } from '../aggregates/snapshot-access.js';
-import { startsDespite, startWaitMs, waitsOnceStarted } from './build-wait.js';
+import { BuildWait } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
   type CommittedEnd,
@@ -31,30 +31,32 @@ interface Selection {
 export class ReadSession {
   private readonly parts: ReadParts;
   private readonly mayBeShort: boolean;
+  private readonly buildWait: BuildWait;
 
   constructor(parts: ReadParts) {
     this.parts = parts;
     this.mayBeShort = mayBeShort(parts.plan);
+    this.buildWait = new BuildWait(parts, this.mayBeShort);
   }
 
   async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
     const { plan, stream, reader, sink } = this.parts;
     reader.patience = 'forward';
-    reader.maxWaitMs = startWaitMs(plan);
+    reader.maxWaitMs = this.buildWait.startWaitMs;
     if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
     if (isLocal) stream.group.expectCommits();
     const end = isLocal ? this.localEnd : await this.confirmEnd();
-    const { erasureGeneration } = stream;
+    const { revision } = stream;
     if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
     const found = snapshot?.found;
     const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index);
     const bounds = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const isFromStart = plan.start === undefined && found === undefined;
-    const isReady = this.mayBeShort && stream.index.isOpen && !stream.index.isIncomplete;
+    const isReady = this.mayBeShort && stream.index.state === 'current';
     const selection: Selection | undefined = isReady ? { range: bounds } : await this.trySelect(bounds, isFromStart);
     const started: { -readonly [Field in keyof ReadStarted]: ReadStarted[Field] } = {
       kind: 'started',
@@ -63,12 +65,12 @@ export class ReadSession {
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
     };
-    if (erasureGeneration !== undefined) started.erasureGeneration = erasureGeneration;
+    if (revision !== undefined) started.erasureGeneration = revision;
     if (snapshot !== undefined) started.snapshot = snapshot;
     if (targets !== undefined) started.targets = targets;
     // A read cannot be forwarded after its first response.
     reader.patience = plan.tail ? undefined : 'briefly';
-    if (selection === undefined || waitsOnceStarted(this.parts)) reader.maxWaitMs = Number.POSITIVE_INFINITY;
+    if (selection === undefined || this.buildWait.waitsOnceStarted()) reader.maxWaitMs = Number.POSITIVE_INFINITY;
     const sending = sink.send(started);
     if (sending !== undefined) await sending;
     const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
@@ -89,7 +91,7 @@ export class ReadSession {
       await this.awaitIndex(bounds);
       return await this.select(isFromStart ? this.retainedPart(bounds) : bounds);
     } catch (error) {
-      if (!startsDespite(error, this.parts)) throw error;
+      if (!this.buildWait.startsDespite(error)) throw error;
       return undefined;
     }
   }
@@ -109,7 +111,7 @@ export class ReadSession {
   private awaitIndex({ first, last }: ReadRange): Promise<void> | undefined {
     const { plan, stream, reader } = this.parts;
     const { index } = stream;
-    if ((index.isOpen && !index.isIncomplete) || index.isShort({ from: first, to: last })) return undefined;
+    if (index.state === 'current' || index.isShort({ from: first, to: last })) return undefined;
     return plan.latest !== undefined || needsIndex(plan.filter) ? index.admit(reader, last) : undefined;
   }
 

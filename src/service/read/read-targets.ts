@@ -52,7 +52,7 @@ export class ReadSpreading {
    */
   currentReplica(name: string): Stream {
     const stream = this.localReplica(name);
-    if (stream?.group.hasLeaderContact === true && !stream.index.isFarBehind) return stream;
+    if (stream?.group.hasLeaderContact === true && stream.index.actionFor('spread') !== 'refuse') return stream;
     throw new FlotillaError('NOT_READY', 'this node has no up-to-date replica of the stream; use another node');
   }
 

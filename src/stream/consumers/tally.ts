@@ -98,7 +98,7 @@ export async function scanToCount(
   };
   for (let hasMore = true; hasMore && log.group.role === 'leader'; ) {
     // Other streams share the slots, so none may be held during a build.
-    if (log.index.isBuilding) await log.index.admit(log.slices);
+    if (log.index.actionFor('background') === 'wait') await log.index.admit(log.slices);
     hasMore = await log.countingReads.run(read);
   }
 }

@@ -5,7 +5,8 @@ import type { Span } from './keys/posting.js';
 import { IndexView } from './query/index-view.js';
 import { IndexFault, type Purge } from './tree/folder.js';
 import type { EventIndexOptions, IndexedLog } from './upkeep/index-options.js';
-import { forwardTargetOf, IndexNotReady } from './upkeep/index-waits.js';
+import { ACTIONS, type Action, type Caller, type IndexState, lacksIndex } from './upkeep/index-state.js';
+import { IndexNotReady } from './upkeep/index-waits.js';
 import { Indexer } from './upkeep/indexer.js';
 
 const BACKGROUND: Waiter = {};
@@ -24,15 +25,16 @@ export class EventIndex {
     this.options = options;
     this.log = options.log;
     this.indexer = new Indexer(options);
-    this.links = this.indexer.links;
+    this.links = this.indexer.status.links;
   }
 
-  get isOpen(): boolean {
-    return this.indexer.isOpen;
+  get state(): IndexState {
+    return this.indexer.status.state('files');
   }
 
-  get isUsable(): boolean {
-    return this.indexer.isUsable;
+  /** What happens to a query of this caller, unless it needs a corrupt file. */
+  actionFor(caller: Caller): Action {
+    return ACTIONS[this.indexer.status.state('records')][caller];
   }
 
   get isOverloaded(): boolean {
@@ -40,36 +42,17 @@ export class EventIndex {
   }
 
   get lagEvents(): number {
-    return this.indexer.lag.lagEvents;
-  }
-
-  get isFarBehind(): boolean {
-    return this.indexer.lag.isFarBehind;
-  }
-
-  /** @internal */
-  get isBuilding(): boolean {
-    return this.indexer.lag.isBuilding;
-  }
-
-  /** @internal */
-  get isIncomplete(): boolean {
-    return this.indexer.lag.isIncomplete;
-  }
-
-  /** @internal */
-  get hasFailed(): boolean {
-    return this.indexer.hasFailed;
+    return this.indexer.status.lagEvents;
   }
 
   /** @internal */
   get progress(): string {
-    return this.indexer.lag.progress;
+    return this.indexer.status.progress;
   }
 
   /** @internal */
   isShort(span: Span): boolean {
-    return this.indexer.lag.isShort(span);
+    return this.indexer.status.isShort(span);
   }
 
   /** Delays one write. The delay is limited, so a stuck index cannot block writes. */
@@ -90,12 +73,12 @@ export class EventIndex {
    */
   admit(waiter: Waiter, through: number = this.log.state.appliedIndex): Promise<void> | undefined {
     const target = Math.min(through, this.log.state.appliedIndex);
+    const { status, waits } = this.indexer;
     // During a repair, the request might reach the corrupt file only after its first response.
-    const forwardTo = this.isIncomplete ? forwardTargetOf(this.log, waiter) : undefined;
-    if (forwardTo !== undefined) return Promise.reject(new IndexNotReady(this.progress, { forwardTo }));
+    if (waits.actionFor('files', waiter) === 'forward') return waits.until('files', target, waiter);
     const wait = (): Promise<void> | undefined =>
-      this.isBuilding ? this.indexer.waits.until(target, waiter) : undefined;
-    return !this.isOpen && this.indexer.canUpdate ? this.indexer.update().then(wait) : wait();
+      lacksIndex(status.state('records')) ? waits.until('records', target, waiter) : undefined;
+    return this.indexer.openIfClosed()?.then(wait) ?? wait();
   }
 
   /**
@@ -104,7 +87,7 @@ export class EventIndex {
    */
   limitScans<Result>(lookUp: () => Promise<Result>): Promise<Result> {
     const { budget } = this.options;
-    if (!(this.isBuilding && this.indexer.isStalled) && !this.indexer.rebuild.isStalled) return lookUp();
+    if (this.state !== 'failed') return lookUp();
     if (budget.fallbackScans >= LIMITS.indexFallbackScans) return Promise.reject(new IndexNotReady(this.progress));
     budget.fallbackScans++;
     return lookUp().finally(() => budget.fallbackScans--);
@@ -129,14 +112,14 @@ export class EventIndex {
     waiter: Waiter = BACKGROUND,
   ): Promise<Result | undefined> {
     const { indexer } = this;
+    const { waits } = indexer;
     const target = Math.min(through, this.log.state.appliedIndex);
     for (;;) {
       indexer.markUsed();
-      while ((indexer.tree?.tail.index ?? -1) < target && !this.isFarBehind && indexer.canUpdate)
-        await indexer.update();
-      if (waiter !== NO_WAIT && indexer.lag.mustWait(target)) {
+      for (let step = indexer.stepTowards(target); step !== undefined; step = indexer.stepTowards(target)) await step;
+      if (waiter !== NO_WAIT && waits.delays('records', target, waiter)) {
         indexer.startDueTasks();
-        await indexer.waits.until(target, waiter);
+        await waits.until('records', target, waiter);
         continue;
       }
       const { tree } = indexer;
@@ -157,15 +140,16 @@ export class EventIndex {
         if (!(error instanceof IndexFault)) throw error;
         if (error.kind === 'corrupt') indexer.fail(error);
         if (waiter === NO_WAIT) return undefined;
-        if (error.kind === 'corrupt' && indexer.rebuild.mustWait()) await indexer.rebuild.repaired(waiter);
-        else if (!indexer.lag.mustWait(target)) return undefined;
+        if (error.kind === 'corrupt' && waits.delays('files', target, waiter))
+          await waits.until('files', target, waiter);
+        else if (!waits.delays('records', target, waiter)) return undefined;
       }
     }
   }
 
   /** Starts to open and update a closed index, so that a query that is expected soon need not wait. */
   warmUp(): void {
-    if (!this.isOpen && this.indexer.canUpdate) void this.indexer.update();
+    void this.indexer.openIfClosed();
   }
 
   /**

@@ -21,5 +21,6 @@ export {
 export { findIndexFault } from './tree/index-check.js';
 export { mergeRuns } from './tree/merge.js';
 export type { IndexObserver } from './upkeep/index-options.js';
+export { lacksIndex } from './upkeep/index-state.js';
 export { FORWARDABLE, IndexNotReady, RETRIED } from './upkeep/index-waits.js';
 export { IndexWriter, type UnservedLog } from './upkeep/index-writer.js';

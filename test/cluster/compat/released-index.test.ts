@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { compileGlob } from '../../../src/event/index.js';
 import { open } from '../../../src/node/index.js';
-import { RebuildStatus } from '../../../src/stream/event-index/upkeep/rebuild-status.js';
+import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
 import { scratchDirectory } from '../../storage/fixture.js';
 import { GlobInputs } from '../../stream/event-index/glob-inputs.js';
 import { scaled } from '../../support/scale.js';
@@ -62,7 +62,7 @@ for (let seed = 1; seed <= scaled(1, 20); seed++)
     const written = oldRuns();
     assert.notDeepEqual(written, []);
 
-    const postponed = context.mock.getter(RebuildStatus.prototype, 'isDue', () => false);
+    const postponed = context.mock.getter(Rebuilder.prototype, 'isDue', () => false);
     await using store = await open(options);
     const { client } = store;
     const erase = async (marker: string): Promise<void> => {

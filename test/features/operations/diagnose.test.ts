@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IndexLag } from '../../../src/stream/event-index/upkeep/index-lag.js';
+import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
@@ -25,8 +25,8 @@ test('diagnose reports an index build as a failure on the leader, and as a warni
   withTestCluster({ nodes: 2 }, async ({ client, leader }) => {
     const find = async () => (await client.diagnose()).filter(({ check }) => check === 'index');
     assert.deepEqual(await find(), []);
-    t.mock.getter(IndexLag.prototype, 'isBuilding', () => true);
-    t.mock.getter(IndexLag.prototype, 'lagEvents', () => 1_000_000);
+    t.mock.method(IndexStatus.prototype, 'state', () => 'building');
+    t.mock.getter(IndexStatus.prototype, 'lagEvents', () => 1_000_000);
     const findings = await find();
     assert.deepEqual(findings.map(({ node }) => node).sort(), [FIRST_ACTOR, FIRST_ACTOR + 1]);
     for (const { severity, node, stream, evidence } of findings) {

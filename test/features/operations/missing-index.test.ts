@@ -6,9 +6,9 @@ import { RetryState } from '../../../src/client/connection/retry-state.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import * as library from '../../../src/client/index.js';
 import { EventIndex, Search } from '../../../src/stream/event-index/index.js';
-import { IndexLag } from '../../../src/stream/event-index/upkeep/index-lag.js';
+import { BuildProgress } from '../../../src/stream/event-index/upkeep/build-progress.js';
 import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.js';
-import { RebuildStatus } from '../../../src/stream/event-index/upkeep/rebuild-status.js';
+import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -176,8 +176,8 @@ test(
     holdBuilds(context, cluster);
     await fill(cluster.client());
     const [follower] = await cluster.followers();
-    context.mock.getter(RebuildStatus.prototype, 'isRepairing', function (this: RebuildStatus) {
-      return this['waits']['group'].self === follower.actor;
+    context.mock.getter(Rebuilder.prototype, 'isRepairing', function (this: Rebuilder) {
+      return this['options'].log.self === follower.actor;
     });
     const queries = context.mock.method(EventIndex.prototype, 'query');
     assert.match((await follower.http('/v1/streams/default/events?glob=/orders/50/**')).text, /50\/placed/);
@@ -215,7 +215,7 @@ test(
     Object.assign(LIMITS, { indexWaitEvents: 100 });
     await cluster.client().createStream('orders');
     const client = cluster.client({ stream: 'orders' });
-    const started = context.mock.method(IndexLag.prototype, 'startBuild');
+    const started = context.mock.method(BuildProgress.prototype, 'update');
     await client.append(Array.from({ length: 200 }, (_, order) => ({ namespace: `/orders/${order}/placed` })));
     assert.equal(await command(client, 50), 1);
     assert.equal(started.mock.callCount(), 0);

@@ -43,7 +43,7 @@ async function repair(cluster: TestCluster, file: string): Promise<void> {
   filesOf(cluster).files.get(file)?.content.fill(1);
   cluster.stream(1).index['indexer'].fail(new IndexFault('corrupt', 'overwritten', { file }));
   // Skips the pause between repeated repairs.
-  cluster.stream(1).index['indexer'].rebuild['recent'].faults = 0;
+  cluster.stream(1).index['indexer'].status.rebuilding['corruptions'] = 0;
   await cluster.advanceUntil('the file is replaced', 5000, () => !filesOf(cluster).files.has(file));
 }
 
@@ -239,7 +239,7 @@ test('a crash at any step of a conversion or a repair leaves a complete index', 
 test('an idle index is converted when the version becomes active', async () => {
   const { cluster, stream } = await filled(deposit, 4096, 400, 2);
   await cluster.advance(LIMITS.indexIdleMs + TICKS_MS);
-  assert.equal(stream.index.isOpen, false);
+  assert.equal(stream.index.state, 'closed');
   allowFormat(cluster, 3);
   await converted(cluster);
 });
@@ -263,7 +263,7 @@ test('a conversion that runs out of space reports its need, and yields its piece
       wanted === 0 || namesIn(files, '.run').length > 1 || wanted <= bytes + plainBytes - stagedBytes(),
   });
   allowFormat(cluster, 3);
-  const failure = () => stream.index['indexer'].rebuild['failure'];
+  const failure = () => stream.index['indexer'].status.rebuilding.failure;
   await cluster.advanceUntil('the conversion stalls', 10_000, () => failure() !== undefined);
   const reported = failure();
   await (await erase(cluster, 2))();
@@ -280,7 +280,7 @@ test('a corrupt manifest does not cost the runs before it', async () => {
   files.changes.length = 0;
   await restart(cluster, 3);
   assert.deepEqual(await finished(cluster, load(cluster, 1)), [2, 1602]);
-  await cluster.advanceUntil('the index is open', 5000, () => cluster.stream(1).index.isOpen);
+  await cluster.advanceUntil('the index is open', 5000, () => cluster.stream(1).index.state === 'current');
   assert.equal(files.changes.includes(`remove ${oldest.name}`), false);
 });
 

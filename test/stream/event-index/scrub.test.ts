@@ -51,7 +51,10 @@ test('the scrub rebuilds an unused corrupt index, and offline verification repor
   const index = node.streams?.get(groupId(1))?.index ?? assert.fail();
   const directory = join(dataDir, 'node-1', 'groups', '1', 'index');
   const built = () =>
-    until('the index is built', () => index.isOpen && index.lagEvents === 0 && index['indexer'].tasks.size === 0);
+    until(
+      'the index is built',
+      () => index['indexer'].tree !== undefined && index.lagEvents === 0 && index['indexer'].tasks.size === 0,
+    );
   const fileOf = (suffix: string): string =>
     join(directory, readdirSync(directory).find((name) => name.endsWith(suffix)) ?? assert.fail(suffix));
 
@@ -61,7 +64,7 @@ test('the scrub rebuilds an unused corrupt index, and offline verification repor
     assert.equal(findings.length, round, findings.join());
     inject(fileOf(suffix));
     // Skips the pause between repeated rebuilds.
-    Reflect.set(index['indexer'].pause, 'rebuilds', 0);
+    Reflect.set(index['indexer'].status.indexing, 'corruptions', 0);
     await scrub();
     assert.equal(findings.length, round + 1);
   }

@@ -7,8 +7,8 @@ import { BlockQueues } from './block-cache.js';
 export interface BudgetUser {
   /** The memory that {@link shrink} would free. */
   readonly freeableBytes: number;
-  /** @internal Whether it cannot write, and so cannot free its memory. */
-  readonly hasFailed: boolean;
+  /** Why it cannot write, and so cannot free its memory. */
+  readonly failure: string | undefined;
   shrink(): void;
   /** Called every `LIMITS.indexTickMs`. */
   tick(): void;
@@ -55,7 +55,7 @@ export class IndexBudget {
 
   /** @internal Whether the memory stays exhausted until a failed write succeeds. */
   get isStuck(): boolean {
-    return this.isExhausted && [...this.users.keys()].some(({ hasFailed }) => hasFailed);
+    return this.isExhausted && [...this.users.keys()].some(({ failure }) => failure !== undefined);
   }
 
   /** Registers a user, or updates the size of its memory tables. */

@@ -1,33 +1,44 @@
+/** A `build` indexes the records after the last run. The others replace corrupt files, or runs of format 2. */
+export type BuildKind = 'build' | 'repair' | 'conversion';
+
 /** A rate that was measured over less time than this would mostly reflect the start of the build. */
 const MEASURED_MS_MIN = 500;
 
-/** Measures one build of an index. */
+/** Measures one build, repair or conversion. */
 export class BuildProgress {
   readonly startedMs: number;
-  private indexedEvents = 0;
+  reportedMs = Number.NEGATIVE_INFINITY;
+  indexedEvents = 0;
+  remainingEvents = 0;
+  private readonly kind: BuildKind;
 
-  constructor(nowMs: number) {
+  constructor(kind: BuildKind, nowMs: number) {
+    this.kind = kind;
     this.startedMs = nowMs;
   }
 
-  add(events: number): void {
-    this.indexedEvents += events;
+  /** New writes add to the remainder of a `build`, so its indexed events must be counted separately. */
+  update(remainingEvents: number): void {
+    if (this.kind !== 'build') this.indexedEvents += Math.max(0, this.remainingEvents - remainingEvents);
+    this.remainingEvents = remainingEvents;
   }
 
-  /** Estimates how long it takes to index more events. Undefined until a rate is known. */
-  durationMs(events: number, nowMs: number): number | undefined {
+  /** Estimates how long a share of the remaining events takes. Undefined until a rate is known. */
+  leftMs(nowMs: number, share = 1): number | undefined {
     const elapsedMs = nowMs - this.startedMs;
-    return elapsedMs < MEASURED_MS_MIN || this.indexedEvents === 0
-      ? undefined
-      : (events * elapsedMs) / this.indexedEvents;
+    if (elapsedMs < MEASURED_MS_MIN || this.indexedEvents === 0) return undefined;
+    return (share * this.remainingEvents * elapsedMs) / this.indexedEvents;
   }
 
   /** For example, `40% done, 1200000 events and about 3 min left`. */
-  describe(remainingEvents: number, nowMs: number, stall: string | undefined): string {
-    const percent = Math.floor((100 * this.indexedEvents) / Math.max(1, this.indexedEvents + remainingEvents));
+  describe(nowMs: number, failure: string | undefined): string {
+    const { indexedEvents, remainingEvents } = this;
+    const percent = Math.floor((100 * indexedEvents) / Math.max(1, indexedEvents + remainingEvents));
     const done = `${percent}% done, ${remainingEvents} events`;
-    if (stall !== undefined) return `${done} left, paused: ${stall}`;
-    const leftMs = this.durationMs(remainingEvents, nowMs);
+    if (failure !== undefined) return `${done} left, paused: ${failure}`;
+    // The count stays at 1 during the last merge, whose duration the rate of indexing does not predict.
+    if (remainingEvents === 1 && this.kind !== 'build') return '99% done, writing the final files';
+    const leftMs = this.leftMs(nowMs);
     if (leftMs === undefined) return `${done} left`;
     const time = leftMs > 120_000 ? `${Math.ceil(leftMs / 60_000)} min` : `${Math.ceil(leftMs / 1000)} s`;
     return `${done} and about ${time} left`;

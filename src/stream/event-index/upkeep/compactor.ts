@@ -4,17 +4,12 @@ import type { IndexTree } from '../tree/index-tree.js';
 import { plainBytesOf } from '../tree/merge-policy.js';
 import type { Run } from '../tree/run.js';
 import type { EventIndexOptions } from './index-options.js';
+import type { IndexStatus } from './index-status.js';
 import type { IndexTasks, Task } from './index-tasks.js';
 
 const QUIET_TICKS = 2;
 /** Half of the time after which an unused index closes. */
 const UNUSED_TICKS = 5;
-
-interface CompactedIndex {
-  readonly tree: IndexTree | undefined;
-  readonly tasks: IndexTasks;
-  readonly lag: { readonly isBuilding: boolean };
-}
 
 /** Merges the runs of an index, more thoroughly while writes are light. */
 export class Compactor {
@@ -23,16 +18,18 @@ export class Compactor {
   /** The ticks since the last query or update. */
   unusedTicks = 0;
   private readonly options: EventIndexOptions;
-  private readonly index: CompactedIndex;
+  private readonly tasks: IndexTasks;
+  private readonly status: IndexStatus;
   /**
    * The size of the records indexed since the last tick, or of their postings if that is larger, and the number of
    * consecutive ticks in which few bytes were indexed.
    */
   private readonly pace = { bytes: 0, quietTicks: 0 };
 
-  constructor(options: EventIndexOptions, index: CompactedIndex) {
+  constructor(options: EventIndexOptions, tasks: IndexTasks, status: IndexStatus) {
     this.options = options;
-    this.index = index;
+    this.tasks = tasks;
+    this.status = status;
   }
 
   /** Whether writes are light, which leaves CPU time for thorough merges and for compression. */
@@ -53,7 +50,7 @@ export class Compactor {
   }
 
   startIfDue(tree: IndexTree): void {
-    if (this.isDue) void this.index.tasks.start('compact', () => this.compact(tree));
+    if (this.isDue) void this.tasks.start('compact', () => this.compact(tree));
   }
 
   /**
@@ -61,7 +58,7 @@ export class Compactor {
    * meanwhile.
    */
   private async compact(tree: IndexTree): Promise<void> {
-    const { tasks, lag } = this.index;
+    const { tasks, status } = this;
     const { log } = this.options;
     this.isDue = false;
     await tree.expire(log.begin.index);
@@ -69,11 +66,11 @@ export class Compactor {
     const isAllowed = (inputs: readonly Run[]): boolean =>
       this.options.stored.indexFolder.hasSpaceFor(plainBytesOf(inputs)) &&
       !(isLarge(inputs) && (tasks.has('consolidate') || tasks.has('purge')));
-    while (tree === this.index.tree) {
+    while (tree === status.tree) {
       const inputs = tree.planMerge({
         removedThrough: log.begin.index,
         isQuiet: this.isQuiet,
-        isBuilding: lag.isBuilding,
+        isBuilding: status.builds.has('build'),
         isInUse: this.unusedTicks < UNUSED_TICKS,
         isAllowed,
       });
@@ -89,7 +86,7 @@ export class Compactor {
 
   /** Returns whether it succeeded. A failed merge does not pause indexing; the next flush starts another attempt. */
   private async merge(task: Task, tree: IndexTree, inputs: readonly Run[]): Promise<boolean> {
-    const rewrite = this.index.tasks.rewriteFor(task);
+    const rewrite = this.tasks.rewriteFor(task);
     try {
       await tree.merge(inputs, rewrite);
       return true;

@@ -1,15 +1,18 @@
-import type { LogIndex } from '../../../base/index.js';
+import type { ActorId, LogIndex } from '../../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
 import type { CountedLog } from '../../added-tags/events-at.js';
 import type { IndexFormat } from '../keys/posting.js';
 import type { IndexBudget } from '../tree/budget.js';
 import type { IndexFolder } from '../tree/folder.js';
-import type { Leadership } from './index-waits.js';
-import type { RebuildObserver } from './rebuild-status.js';
+import type { BuildKind } from './build-progress.js';
 
 /** The parts of a stream's Raft group that its index uses. */
-export interface IndexedLog extends CountedLog, Leadership {
+export interface IndexedLog extends CountedLog {
+  readonly self: ActorId;
+  readonly leader: ActorId | undefined;
+  readonly hasLeaderContact: boolean;
+  readonly membership: { readonly voters: readonly ActorId[] };
   /** @internal See `RaftGroup.avoidLeading`. */
   avoidLeading(avoids: boolean): void;
   readonly incarnation: string;
@@ -29,11 +32,15 @@ export interface IndexedLog extends CountedLog, Leadership {
   };
 }
 
-export interface IndexObserver extends RebuildObserver {
-  /** Called periodically during a build, and with 0 when it has caught up. */
-  building(remainingEvents: number, progress?: string): void;
+export interface IndexObserver {
+  /** Called periodically during a build, a repair or a conversion, and with 0 at its end. */
+  progress(kind: BuildKind, remainingEvents: number, progress?: string): void;
   /** Called when the index is corrupt and will be rebuilt. */
   discarded(reason: string): void;
+  /** Called when one file is corrupt and will be rebuilt. */
+  fileCorrupt(reason: string): void;
+  /** Called when the index temporarily cannot be updated. */
+  paused(reason: string): void;
 }
 
 export interface EventIndexOptions {

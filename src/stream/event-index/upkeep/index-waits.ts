@@ -1,42 +1,27 @@
 import type { Waiter } from '../../../async/index.js';
 import { type ActorId, callerGone, FlotillaError, LIMITS } from '../../../base/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { EventIndexOptions, IndexedLog } from './index-options.js';
+import { ACTIONS, type Action, type Caller, type Need } from './index-state.js';
+import type { IndexStatus } from './index-status.js';
 
 /** A request needs records that this replica has not indexed yet. It had no effect. */
 export class IndexNotReady extends FlotillaError {
   /** The leader, if the request should be forwarded to it. */
   readonly forwardTo: ActorId | undefined;
+  /** Whether no other replica is expected to take over. A client stays with a node that specifies a delay. */
+  readonly isLastResort: boolean;
 
   constructor(progress: string, { forwardTo, retryAfterMs }: { forwardTo?: ActorId; retryAfterMs?: number } = {}) {
     const message = `the stream's index is being built (${progress}); the request had no effect: try again`;
     super('NOT_READY', message, { retryAfterMs });
     this.forwardTo = forwardTo;
+    this.isLastResort = retryAfterMs !== undefined;
   }
 }
 
-/** The parts of a Raft group that show whether another replica can take a request. */
-export interface Leadership {
-  readonly self: ActorId;
-  readonly leader: ActorId | undefined;
-  readonly hasLeaderContact: boolean;
-  readonly membership: { readonly voters: readonly ActorId[] };
-}
-
-/** Returns the leader, if it is another node that can take this request. */
-export function forwardTargetOf({ leader, self, hasLeaderContact }: Leadership, waiter: Waiter): ActorId | undefined {
-  return waiter.patience === 'forward' && hasLeaderContact && leader !== self ? leader : undefined;
-}
-
-export interface AwaitedIndex {
-  /** Whether a query for the records up to `through` has to wait. */
-  mustWait(through: number): boolean;
-  /** The age of the current build, and the time that it still needs, if known. Undefined if there is no build. */
-  buildTimes(through: number): { readonly ageMs: number; readonly leftMs: number | undefined } | undefined;
-  readonly isBuilding: boolean;
-  readonly progress: string;
-}
-
 interface Wait {
+  readonly need: Need;
   readonly through: number;
   readonly waiter: Waiter;
   readonly sinceMs: number;
@@ -51,30 +36,41 @@ export const RETRIED: Waiter = { patience: 'forward', maxWaitMs: LIMITS.indexRet
 
 const CHECK_MS = 50;
 
-/** The queries that wait for one index. They cost nothing meanwhile, so they cannot slow its build. */
+/** The queries that wait for one index. They cost nothing meanwhile, so they cannot slow its build or repair. */
 export class IndexWaits {
-  private readonly index: AwaitedIndex;
-  private readonly group: Leadership;
+  private readonly status: IndexStatus;
+  private readonly group: IndexedLog;
   private readonly clock: Clock;
   private readonly waits = new Set<Wait>();
   private timer: Timer | undefined;
   /** When this replica was last seen not to lead. */
   private followedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(index: AwaitedIndex, group: Leadership, clock: Clock) {
-    this.index = index;
-    this.group = group;
+  constructor({ log, clock }: EventIndexOptions, status: IndexStatus) {
+    this.status = status;
+    this.group = log;
     this.clock = clock;
   }
 
+  actionFor(need: Need, { patience }: Waiter): Action {
+    let caller: Caller = patience === undefined ? 'background' : 'request';
+    if (patience === 'forward' && this.otherLeader !== undefined) caller = 'forwardable';
+    return ACTIONS[this.status.state(need)][caller];
+  }
+
+  /** Whether a query for the records up to `through` must call {@link until}. */
+  delays(need: Need, through: number, waiter: Waiter): boolean {
+    return !this.status.meets(need, through) && this.actionFor(need, waiter) !== 'scan';
+  }
+
   /** Resolves when the query may run. Rejects with {@link IndexNotReady} or CANCELLED, depending on the waiter. */
-  until(through: number, waiter: Waiter): Promise<void> {
+  until(need: Need, through: number, waiter: Waiter): Promise<void> {
     return new Promise((resolve, reject) => {
-      const wait = { through, waiter, sinceMs: this.clock.nowMs(), resolve, reject };
+      const wait = { need, through, waiter, sinceMs: this.clock.nowMs(), resolve, reject };
       if (this.settles(wait)) return;
       // Other waiters are limited by the number of consumer groups, projections and open reads.
       if (waiter.patience !== undefined && this.waits.size >= LIMITS.indexWaiters)
-        throw new IndexNotReady(this.index.progress, { retryAfterMs: LIMITS.indexTickMs });
+        throw new IndexNotReady(this.status.progress, { retryAfterMs: LIMITS.indexTickMs });
       waiter.unreserve?.();
       this.waits.add(wait);
       this.schedule();
@@ -91,6 +87,11 @@ export class IndexWaits {
     this.timer = undefined;
   }
 
+  private get otherLeader(): ActorId | undefined {
+    const { leader, self, hasLeaderContact } = this.group;
+    return hasLeaderContact && leader !== self ? leader : undefined;
+  }
+
   private schedule(): void {
     this.timer ??= this.clock.after(CHECK_MS, () => {
       this.timer = undefined;
@@ -100,37 +101,33 @@ export class IndexWaits {
   }
 
   private settles(wait: Wait): boolean {
-    const forwardTo = this.index.isBuilding ? forwardTargetOf(this.group, wait.waiter) : undefined;
-    if (forwardTo !== undefined) {
-      wait.reject(new IndexNotReady(this.index.progress, { forwardTo }));
-      return true;
-    }
-    if (!this.index.mustWait(wait.through)) {
+    const action = this.actionFor(wait.need, wait.waiter);
+    if (action === 'scan' || (action !== 'forward' && this.status.meets(wait.need, wait.through))) {
       wait.resolve();
       return true;
     }
-    const error = wait.waiter.signal?.aborted === true ? callerGone() : this.rejectionOf(wait);
+    const error = this.rejectionOf(wait, action);
     if (error !== undefined) wait.reject(error);
     return error !== undefined;
   }
 
-  private rejectionOf({ through, waiter, sinceMs }: Wait): IndexNotReady | undefined {
-    const { patience, maxWaitMs = LIMITS.indexWaitMs } = waiter;
-    const { index } = this;
-    // An index that is merely outrun catches up soon, because the leader delays writes.
-    if (patience === undefined || !index.isBuilding) return undefined;
-    const { leader, self, membership } = this.group;
+  private rejectionOf({ need, through, waiter, sinceMs }: Wait, action: Action): FlotillaError | undefined {
+    const { status, otherLeader, group } = this;
+    const { signal, maxWaitMs = LIMITS.indexWaitMs } = waiter;
+    if (action === 'forward' && otherLeader !== undefined)
+      return new IndexNotReady(status.progress, { forwardTo: otherLeader });
+    if (signal?.aborted === true) return callerGone();
+    if (action !== 'refuse') return undefined;
     const nowMs = this.clock.nowMs();
-    const build = index.buildTimes(through);
-    if (nowMs - sinceMs >= maxWaitMs) return new IndexNotReady(index.progress);
+    if (nowMs - sinceMs >= maxWaitMs) return new IndexNotReady(status.progress);
+    const build = status.buildTimes(need, through);
     if (build?.leftMs === undefined || build.leftMs <= maxWaitMs) return undefined;
-    // A client stays with a node that names a delay, and it should try the leader instead.
-    if (leader !== undefined && leader !== self && this.group.hasLeaderContact)
-      return new IndexNotReady(index.progress);
-    const mayYield = membership.voters.length > 1 && Math.min(build.ageMs, nowMs - this.followedMs) < LIMITS.transferMs;
-    if (mayYield) return undefined;
+    if (otherLeader !== undefined) return new IndexNotReady(status.progress);
+    // A replica that has just begun to build or to lead may still pass leadership on.
+    const aloneMs = Math.min(build.ageMs, nowMs - this.followedMs);
+    if (group.membership.voters.length > 1 && aloneMs < LIMITS.transferMs) return undefined;
     // Without a delay, the retries of all pending requests would take the build's CPU time.
     const retryAfterMs = Math.round(Math.min(build.leftMs / 2, build.ageMs, LIMITS.readWaitMs));
-    return new IndexNotReady(index.progress, { retryAfterMs });
+    return new IndexNotReady(status.progress, { retryAfterMs });
   }
 }

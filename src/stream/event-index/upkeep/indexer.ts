@@ -2,34 +2,29 @@ import { runSliced } from '../../../async/index.js';
 import { FlotillaError, LIMITS, logIndex, type Work } from '../../../base/index.js';
 import type { Timer } from '../../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../wire/index.js';
-import { LinkReader } from '../../added-tags/link-reader.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
 import { type BudgetUser, tableBytesOf } from '../tree/budget.js';
 import { IndexFault, type IndexReader, type Purge } from '../tree/folder.js';
 import { findIndexFault } from '../tree/index-check.js';
 import { IndexTree } from '../tree/index-tree.js';
+import { BuildProgress } from './build-progress.js';
 import { Compactor } from './compactor.js';
-import { IndexLag } from './index-lag.js';
 import type { EventIndexOptions, IndexedLog } from './index-options.js';
-import { IndexPause } from './index-pause.js';
+import { IndexStatus } from './index-status.js';
 import { IndexTasks, type Task } from './index-tasks.js';
 import { IndexWaits } from './index-waits.js';
 import { Rebuilder } from './rebuild.js';
-import { RebuildStatus } from './rebuild-status.js';
+
+const ERASURE_PAUSE_MS = 100;
 
 /**
  * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
  * are added in batches in the background, and before a query that needs them. An idle index is closed.
  */
 export class Indexer implements BudgetUser {
-  readonly links: LinkReader;
   readonly tasks: IndexTasks;
-  readonly pause: IndexPause;
-  readonly lag: IndexLag;
+  readonly status: IndexStatus;
   readonly waits: IndexWaits;
-  readonly rebuild: RebuildStatus;
-  /** Undefined while the index is closed. */
-  tree: IndexTree | undefined;
   private readonly log: IndexedLog;
   private readonly compactor: Compactor;
   private readonly options: EventIndexOptions;
@@ -48,19 +43,15 @@ export class Indexer implements BudgetUser {
   private expectedThrough: number;
   /** Whether the index is closed, and has runs to convert once the cluster allows it. */
   private awaitsFormat = false;
-  private isStopped = false;
 
   constructor(options: EventIndexOptions) {
     const { log, stored } = options;
     this.options = options;
     this.log = log;
-    this.links = new LinkReader(log);
     this.tasks = new IndexTasks(options, { failed: (error) => this.fail(error), ended: (task) => this.onEnded(task) });
-    this.pause = new IndexPause(options);
-    this.lag = new IndexLag(options, this);
-    this.compactor = new Compactor(options, this);
-    this.waits = new IndexWaits(this.lag, log, options.clock);
-    this.rebuild = new RebuildStatus(log, options.clock, options.observer, () => this.hasFailed);
+    this.status = new IndexStatus(options, this.tasks);
+    this.compactor = new Compactor(options, this.tasks, this.status);
+    this.waits = new IndexWaits(options, this.status);
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
     this.expectedThrough = log.storedBytes < this.smallBytes ? 0 : Number.POSITIVE_INFINITY;
@@ -68,30 +59,22 @@ export class Indexer implements BudgetUser {
     stored.indexFolder.onScrub((files) => this.scrub(files));
   }
 
-  get isOpen(): boolean {
-    return this.tree !== undefined;
+  /** Undefined while the index is closed. */
+  get tree(): IndexTree | undefined {
+    return this.status.tree;
   }
 
-  /** Whether the index is current enough that queries scan little or none of the log. */
-  get isUsable(): boolean {
-    return !this.isPaused && !this.tasks.has('discard') && !this.lag.isFarBehind;
-  }
-
-  get hasFailed(): boolean {
-    return this.pause.failure !== undefined;
-  }
-
-  /** Whether waiting is pointless, so that queries must scan the log. */
-  get isStalled(): boolean {
-    return this.isStopped || this.hasFailed || this.options.budget.isStuck;
+  get failure(): string | undefined {
+    return this.status.indexing.failure;
   }
 
   /** Whether writes outpace the index, so that new writes must be delayed. */
   get isOverloaded(): boolean {
+    const { status, debtBytes } = this;
     const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
     // Many small events take longer to index than their size suggests.
-    const isOutrun = this.debtBytes > LIMITS.indexSmallBytes && !this.lag.isBuilding && this.lag.lagsBy(1);
-    return (awaitsMerges || isOutrun || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
+    const isOutrun = debtBytes > LIMITS.indexSmallBytes && status.state('records') === 'outrun';
+    return (awaitsMerges || isOutrun || debtBytes > LIMITS.indexDebtBytes) && !status.indexing.isActive;
   }
 
   /** Keeps the index open, slows a conversion down, and postpones compression. */
@@ -108,7 +91,7 @@ export class Indexer implements BudgetUser {
     if (this.debtBytes < this.smallBytes && seen.beginIndex === log.begin.index) return;
     this.compactor.isDue ||= seen.beginIndex !== log.begin.index;
     seen.beginIndex = log.begin.index;
-    if (this.isPaused) return;
+    if (this.status.indexing.isActive) return;
     // Wait a moment, so that the acknowledgements of these records are sent first.
     this.timer ??= this.options.clock.after(1, () => {
       this.timer = undefined;
@@ -124,10 +107,10 @@ export class Indexer implements BudgetUser {
     this.purgingThrough = Math.max(this.purgingThrough, purge.through);
     await this.tasks.get('rebuild');
     for (let isDone = false; !isDone; ) {
-      if (this.isPaused) throw purgeDelayed(this.isStopped ? 'the replica has stopped' : this.pause.reason);
-      if (this.rebuild.isRepairing) throw purgeDelayed(this.rebuild.progress);
+      const { tree, tasks, status } = this;
+      if (status.indexing.isActive) throw purgeDelayed(status.indexing.reason);
+      if (status.rebuilder?.isRepairing === true) throw purgeDelayed(status.progress);
       this.markUsed();
-      const { tree, tasks } = this;
       if (tree === undefined) await (tasks.get('discard') ?? this.update());
       else if (await tree.areTablesPurged(purge)) isDone = await this.purgeRuns(tree, purge);
       else {
@@ -173,10 +156,10 @@ export class Indexer implements BudgetUser {
     this.compactor.tick();
     this.startDueTasks();
     this.trackBuild();
-    this.rebuild.update();
-    const { tree } = this;
-    if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
-    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs || this.rebuild.isUnfinished) return;
+    this.trackRebuilds();
+    const { tree, status } = this;
+    if (tree === undefined || this.tasks.size > 0 || status.indexing.isActive || this.isBehind) return;
+    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs || status.builds.size > 0) return;
     if (tree.active.logBytes >= this.smallBytes) {
       this.shrink();
       return;
@@ -190,9 +173,9 @@ export class Indexer implements BudgetUser {
   }
 
   stop(): void {
-    this.isStopped = true;
+    this.status.isStopped = true;
+    this.status.indexing.pause('the replica has stopped', Number.POSITIVE_INFINITY);
     this.timer?.cancel();
-    this.waits.check();
     this.close();
     this.options.budget.leave(this);
   }
@@ -200,30 +183,26 @@ export class Indexer implements BudgetUser {
   /** Verifies the files without opening the index, and starts a rebuild if they are corrupt. */
   private async scrub(files: IndexReader): Promise<string | undefined> {
     const { log, discards } = this;
-    if (this.isStopped || this.tasks.has('discard')) return undefined;
+    if (this.status.isStopped || this.tasks.has('discard')) return undefined;
     const fault = await findIndexFault(files, {
       removedThrough: () => log.begin.index,
       used: () => this.tree?.fileNames,
     });
     // Ignore the fault if the index was discarded during the check, because a rebuild reuses the file names.
-    if (fault === undefined || this.isStopped || discards !== this.discards) return undefined;
-    if (!this.isOpen && this.canUpdate) await this.update();
+    if (fault === undefined || this.status.isStopped || discards !== this.discards) return undefined;
+    await this.openIfClosed();
     // Opening the index may have discarded it, or deleted the file as unused.
     const isUsed = fault.file === undefined || this.tree?.fileNames.includes(fault.file) !== false;
     if (discards === this.discards && isUsed) this.fail(fault);
     return fault.message;
   }
 
-  private get isPaused(): boolean {
-    return this.isStopped || this.pause.isActive;
-  }
-
   private get isBehind(): boolean {
     return (this.tree?.tail.index ?? -1) < this.log.state.appliedIndex;
   }
 
-  get canUpdate(): boolean {
-    if (this.isPaused || this.tasks.has('discard')) return false;
+  private get canUpdate(): boolean {
+    if (this.status.indexing.isActive || this.tasks.has('discard')) return false;
     return this.tree === undefined || !(this.options.budget.isExhausted || this.isFull(this.tree));
   }
 
@@ -261,7 +240,7 @@ export class Indexer implements BudgetUser {
     this.upgradeTable();
     const { tree, tasks, log } = this;
     const { budget } = this.options;
-    if (this.isPaused || tasks.has('discard')) return;
+    if (this.status.indexing.isActive || tasks.has('discard')) return;
     if (tree !== undefined && (tree.tail.index < log.begin.index || this.isMostlyExpired(tree))) {
       // A snapshot or retention has overtaken the index.
       this.discard();
@@ -275,33 +254,49 @@ export class Indexer implements BudgetUser {
       void this.tasks.start('flush', () => budget.flushes.run(() => tree.flush(this.compactor.isQuiet)));
     if (tree !== undefined) this.compactor.startIfDue(tree);
     if (this.isBehind && this.canUpdate) void this.update();
-    this.startRebuild();
+    const { rebuilder, rebuilding, builds } = this.status;
+    // A conversion waits for a build, because requests wait for that too.
+    if (rebuilder?.isDue === true && !rebuilding.isActive && (rebuilder.isRepairing || !builds.has('build')))
+      void tasks.start('rebuild', () => this.rebuild(rebuilder));
   }
 
-  /** A conversion waits for a build, because requests wait for that too. */
-  private startRebuild(): void {
-    const { rebuild } = this;
-    if (rebuild.isDue && (rebuild.isRepairing || !this.lag.isBuilding))
-      void this.tasks.start('rebuild', () => rebuild.step(this.tasks.rewriteFor('rebuild')));
+  private async rebuild(rebuilder: Rebuilder): Promise<void> {
+    const { rebuilding } = this.status;
+    const rewrite = this.tasks.rewriteFor('rebuild');
+    try {
+      await rebuilder.step(rewrite);
+      rebuilding.failure = undefined;
+    } catch (error) {
+      if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
+      if (!rewrite.signal.aborted) rebuilding.afterFailure(error);
+    }
   }
 
   private onEnded(task: Task): void {
-    if (this.isStopped) return;
+    if (this.status.isStopped) return;
     if (task === 'update' || task === 'flush') this.trackBuild();
     if (task === 'flush' || task === 'purge' || task === 'rebuild') this.compactor.isDue = true;
-    if (task === 'rebuild' || task === 'discard') this.lag.updateCandidacy();
-    this.onChanged();
-  }
-
-  private onChanged(): void {
+    if (task === 'rebuild') this.status.trackRebuilds();
     this.options.budget.use(this, this.tree?.tableBytes ?? 0);
     this.options.budget.relieve();
     this.waits.check();
     this.startDueTasks();
   }
 
+  /** Returns undefined if the index is open, or cannot be opened now. */
+  openIfClosed(): Promise<void> | undefined {
+    return this.tree === undefined && this.canUpdate ? this.update() : undefined;
+  }
+
+  /** Takes a step towards a record, for a query. Returns undefined if it is indexed, or would not be reached soon. */
+  stepTowards(index: number): Promise<void> | undefined {
+    if ((this.tree?.tail.index ?? -1) >= index || !this.canUpdate) return undefined;
+    const state = this.status.state('records');
+    return state === 'closed' || state === 'current' || state === 'stalled' ? this.update() : undefined;
+  }
+
   /** Opens the index, or adds the next records to it. */
-  update(): Promise<void> {
+  private update(): Promise<void> {
     const { tree } = this;
     const { budget } = this.options;
     this.markUsed();
@@ -328,16 +323,16 @@ export class Indexer implements BudgetUser {
       { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
       { begin, contains, descendsFrom, purgedThrough: purgedThrough() },
     );
-    if (this.isStopped) return;
-    this.tree = tree;
+    if (this.status.isStopped) return;
+    this.status.tree = tree;
     if (tree.corruption !== undefined) this.options.observer?.discarded(tree.corruption);
     const isBusy = (): boolean => clock.nowMs() - this.usedMs < LIMITS.indexTickMs;
     const shared = { folder: stored.indexFolder, budget, logPurgedThrough };
-    this.rebuild.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });
+    this.status.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });
     this.compactor.isDue = true;
     if (!this.isBehind) this.debtBytes = 0;
-    this.pause.failure = undefined;
-    if (tree.tail.index < this.expectedThrough && this.lag.isFarBehind) this.lag.startBuild();
+    this.status.indexing.failure = undefined;
+    if (tree.tail.index < this.expectedThrough) this.trackBuild(true);
     this.expectedThrough = 0;
   }
 
@@ -350,15 +345,16 @@ export class Indexer implements BudgetUser {
     const link = linkAt === 0 ? records[0] : undefined;
     const linked = link && (await readLinked(log, link, budget.slices));
     await runSliced(budget.slices, this.adding(tree, linkAt === -1 ? records : records.slice(0, linkAt || 1), linked));
-    if (tree.frozen === undefined) this.pause.failure = undefined;
+    if (tree.frozen === undefined) this.status.indexing.failure = undefined;
     if (!this.isBehind) this.debtBytes = 0;
   }
 
   private *adding({ active }: IndexTree, records: readonly LogRecord[], linked?: readonly LinkedEvents[]): Work<void> {
+    const build = this.status.builds.get('build');
     for (const record of records) {
       const tableBytes = active.memoryBytes;
       yield* active.adding(record, linked);
-      this.lag.countIndexed(record.kind === 'events' ? record.eventCount : 0);
+      if (build !== undefined && record.kind === 'events') build.indexedEvents += record.eventCount;
       const bytes = plainSizeOf(record);
       this.debtBytes = Math.max(0, this.debtBytes - bytes);
       // An event with tags is copied several times, so it causes more merging than its size in the log suggests.
@@ -368,56 +364,76 @@ export class Indexer implements BudgetUser {
   }
 
   fail(error: unknown): void {
-    const { observer, onFatal } = this.options;
-    if (this.isStopped || this.tasks.has('discard')) return;
-    const wasRepairing = this.rebuild.isRepairing;
-    if (error instanceof IndexFault && error.kind === 'corrupt' && this.rebuild.accepts(error)) {
-      // Queries wait for the repair, so it must not wait for a conversion or a large merge.
-      if (!wasRepairing) for (const task of ['rebuild', 'consolidate'] as const) this.tasks.abortMerge(task);
-      this.lag.updateCandidacy();
-      this.startDueTasks();
-    } else if (error instanceof IndexFault && error.kind === 'corrupt') {
-      observer?.discarded(error.message);
-      this.expectedThrough = Number.POSITIVE_INFINITY;
-      this.pause.afterCorruption(error);
-      this.discard();
-    } else if (error instanceof FlotillaError && error.code === 'NO_LEADER') {
-      this.pause.forErasure(error);
+    const { isStopped, indexing } = this.status;
+    if (isStopped || this.tasks.has('discard')) return;
+    if (error instanceof IndexFault && error.kind === 'corrupt') this.replaceCorrupt(error);
+    else if (error instanceof FlotillaError && error.code === 'NO_LEADER') {
+      // The replica is catching up with an erasure, which needs no warning.
+      indexing.pause(error.message, ERASURE_PAUSE_MS);
     } else if (error instanceof IndexFault || error instanceof FlotillaError) {
       const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
-      if (!isOvertaken) this.pause.afterFailure(error);
+      if (!isOvertaken) indexing.afterFailure(error);
     } else {
       this.stop();
-      onFatal(error);
+      this.options.onFatal(error);
     }
+  }
+
+  /** Repairs the corrupt file if possible, and otherwise rebuilds the whole index. */
+  private replaceCorrupt(fault: IndexFault): void {
+    const { observer } = this.options;
+    const { rebuilder, indexing, rebuilding } = this.status;
+    const wasRepairing = rebuilder?.isRepairing === true;
+    const outcome = rebuilder?.noteCorrupt(fault.file);
+    if (outcome === undefined) {
+      observer?.discarded(fault.message);
+      this.expectedThrough = Number.POSITIVE_INFINITY;
+      indexing.afterCorruption(fault);
+      this.discard();
+      return;
+    }
+    if (outcome === 'new') {
+      observer?.fileCorrupt(fault.message);
+      rebuilding.afterCorruption(fault, !wasRepairing);
+    }
+    // Queries wait for the repair, so it must not wait for a conversion or a large merge.
+    if (!wasRepairing) for (const task of ['rebuild', 'consolidate'] as const) this.tasks.abortMerge(task);
+    this.trackRebuilds();
+    this.startDueTasks();
   }
 
   /** Deletes the index, which is then rebuilt from the log. */
   private discard(): void {
     const { indexFolder } = this.options.stored;
+    const { builds, indexing } = this.status;
     this.discards++;
-    this.lag.restartBuild();
+    if (builds.has('build')) builds.set('build', new BuildProgress('build', this.options.clock.nowMs()));
     const running = this.tasks.all();
     const remove = async (): Promise<void> => {
       await Promise.all(running);
       for (const name of await indexFolder.list()) await indexFolder.remove(name);
     };
+    void this.tasks.start('discard', () => remove().catch((error: Error) => indexing.afterFailure(error)));
     this.close();
-    void this.tasks.start('discard', () => remove().catch((error: Error) => this.pause.afterFailure(error)));
   }
 
   private close(): void {
     this.tasks.abortMerges();
     this.tree?.close();
-    this.tree = undefined;
-    this.rebuild.rebuilder = undefined;
-    this.rebuild.update();
+    this.status.tree = undefined;
+    this.status.rebuilder = undefined;
+    this.trackRebuilds();
     this.isFlushDue = false;
   }
 
-  private trackBuild(): void {
-    if (!this.isBehind && this.tree?.frozen === undefined) this.pause.failure = undefined;
-    if (!this.lag.trackBuild()) return;
+  private trackRebuilds(): void {
+    this.status.trackRebuilds();
+    this.waits.check();
+  }
+
+  private trackBuild(hasLostFiles = false): void {
+    if (!this.isBehind && this.tree?.frozen === undefined) this.status.indexing.failure = undefined;
+    if (!this.status.trackBuild(hasLostFiles)) return;
     // A restart would otherwise repeat the end of the build.
     this.isFlushDue = true;
     this.compactor.isDue = true;
