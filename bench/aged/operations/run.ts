@@ -50,6 +50,7 @@ const NOTES = `Three nodes serve 20 keyed commands per second, a projection and 
 
 Each task prints one line:
   wallMs      its duration; fields such as readyMs give the time at which a step ended
+  plainCopyMs for a restore, the time to copy and fsync the files of one node instead
   cpuMs       the total CPU time of the nodes and the CLI
   peakMiB     the highest resident memory of a node or the CLI
   stallMs     the longest block of a node's event loop, without waits for a CPU or the disk; 0 below 25 ms
@@ -113,8 +114,8 @@ async function measure(task: Task, deployment: Deployment, settings: Settings<ty
       deployment.meter.reset();
       begun = new Date();
     },
-    mark(name) {
-      marks[name] = Date.now() - begun.getTime();
+    mark(name, durationMs = Date.now() - begun.getTime()) {
+      marks[name] = durationMs;
     },
     async serve() {
       application ??= await Application.start(deployment, settings.rate);

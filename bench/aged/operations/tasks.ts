@@ -1,7 +1,7 @@
 /** The operator's tasks, as docs/operations describes them. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { present } from '../../../src/base/index.js';
@@ -18,13 +18,14 @@ import {
   untilSafeToStop,
   untilVoting,
 } from './health.js';
+import { copyFiles } from './seed.js';
 
 export interface Trial {
   readonly deployment: Deployment;
   /** Starts the measurement. Everything before it is preparation. */
   begin(): void;
-  /** Reports the time since `begin` under this name. */
-  mark(name: `${string}Ms`): void;
+  /** Reports a duration under this name. Default: the time since `begin`. */
+  mark(name: `${string}Ms`, durationMs?: number): void;
   /** Starts the application if necessary, and returns once a command has ended. */
   serve(): Promise<Application>;
 }
@@ -100,17 +101,20 @@ export const TASKS = {
     await deployment.stop(ACTORS, 'SIGKILL');
     // The old cluster stays until the restore has succeeded, so that the other tasks can run after a failure.
     const restored = deployment.path('restored');
-    await remove(restored);
+    const replaced = deployment.path('replaced');
+    await Promise.all([restored, replaced].map(remove));
+    mark('plainCopyMs', await timePlainCopy(deployment.path('data', 'node-1'), restored));
     begin();
     await deployment.cli('restore', ...(await deployment.backupArguments()), '--replace', '-d', restored, '-A', '1');
     mark('restoredMs');
-    await remove(deployment.path('data'));
+    renameSync(deployment.path('data'), replaced);
     renameSync(restored, deployment.path('data'));
     await deployment.start([1]);
     mark('readyMs');
     assert.deepEqual(await extentOf(deployment), before);
     await serve();
     mark('firstCommandMs');
+    await remove(replaced);
     await untilIndexed(deployment);
     await untilBackedUp(deployment);
     await untilPurged(deployment);
@@ -168,6 +172,19 @@ export const TASKS = {
 } satisfies Record<string, (trial: Trial) => Promise<void>>;
 
 const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
+
+/** Copies and fsyncs a node's files, which is the least that a restore has to do. Deletes the copy. */
+async function timePlainCopy(from: string, to: string): Promise<number> {
+  const beginMs = performance.now();
+  copyFiles(from, to);
+  for (const name of readdirSync(to, { recursive: true, encoding: 'utf8' })) {
+    await using file = await open(join(to, name));
+    await file.sync();
+  }
+  const durationMs = performance.now() - beginMs;
+  await remove(to);
+  return durationMs;
+}
 
 const membersOf = (deployment: Deployment): number[] =>
   ACTORS.filter((actor) => existsSync(deployment.path('data', `node-${actor}`)));
