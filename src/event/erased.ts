@@ -1,4 +1,4 @@
-import { asciiText, viewOf } from '../base/index.js';
+import { asciiText, uint32At } from '../base/index.js';
 import { BATCH_HEADER_BYTES } from './batch-header.js';
 
 /**
@@ -15,11 +15,10 @@ export type OriginalDigest = readonly [baseCounter: number, bodyLength: number, 
 
 /** Returns undefined if no event in this events record was ever purged. */
 export function originalDigestsIn(payload: Uint8Array): OriginalDigest[] | undefined {
-  const view = viewOf(payload);
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
-    const end = bodyAt + view.getUint32(offset + 44, true);
-    const isDigests = payload[offset + 1] === DIGESTS_FLAG && view.getUint32(offset + 4, true) === 0;
+    const end = bodyAt + uint32At(payload, offset + 44);
+    const isDigests = payload[offset + 1] === DIGESTS_FLAG && uint32At(payload, offset + 4) === 0;
     if (isDigests) return JSON.parse(asciiText(payload.subarray(bodyAt, end)));
     offset = end;
   }

@@ -1,5 +1,16 @@
-import { type ActorId, type Counter, invalidArgument, LIMITS, type LogIndex, uint32At, viewOf } from '../base/index.js';
-import { BATCH_HEADER_BYTES, KEY_FLAG, readBatch } from './batch-header.js';
+import {
+  type ActorId,
+  actorId,
+  type Counter,
+  counter,
+  invalidArgument,
+  LIMITS,
+  type LogIndex,
+  uint32At,
+  uint64At,
+  viewOf,
+} from '../base/index.js';
+import { BATCH_HEADER_BYTES, KEY_FLAG } from './batch-header.js';
 
 /*
  * An idempotency key is stored as a part of an events record, directly before its batch. The part has a batch header
@@ -61,8 +72,7 @@ export function checkIdempotencyKey(key: unknown, field: string): asserts key is
 
 /** The first 53 bits of a hash. Before cluster version 5, an HTTP key is stored as the producer with this id. */
 export function producerIdOf(hash: Uint8Array): number {
-  const view = viewOf(hash);
-  return (view.getUint32(4, true) % 2 ** 21) * 2 ** 32 + view.getUint32(0, true) || 1;
+  return (uint32At(hash, 4) % 2 ** 21) * 2 ** 32 + uint32At(hash, 0) || 1;
 }
 
 export function encodeKeyBody({ hash, count, digest }: Pick<StoredKey, 'hash' | 'count' | 'digest'>): Uint8Array {
@@ -77,20 +87,18 @@ export function encodeKeyBody({ hash, count, digest }: Pick<StoredKey, 'hash' | 
 
 /** The idempotency keys in the payload of an events record. */
 export function keysIn(payload: Uint8Array): StoredKey[] {
-  const view = viewOf(payload);
   const keys: StoredKey[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length; ) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
-    const part = payload[offset + 1] === KEY_FLAG ? readBatch(payload, offset) : undefined;
-    if (part !== undefined)
+    if (payload[offset + 1] === KEY_FLAG)
       keys.push({
-        hash: part.body.subarray(1, COUNT_OFFSET),
-        firstCounter: part.header.baseCounter,
-        actor: part.header.actor,
-        count: view.getUint32(bodyAt + COUNT_OFFSET, true),
-        digest: view.getUint32(bodyAt + DIGEST_OFFSET, true),
+        hash: payload.subarray(bodyAt + 1, bodyAt + COUNT_OFFSET),
+        firstCounter: counter(uint64At(payload, offset + 8)),
+        actor: actorId(uint32At(payload, offset) >>> 16),
+        count: uint32At(payload, bodyAt + COUNT_OFFSET),
+        digest: uint32At(payload, bodyAt + DIGEST_OFFSET),
       });
-    offset = bodyAt + view.getUint32(offset + 44, true);
+    offset = bodyAt + uint32At(payload, offset + 44);
   }
   return keys;
 }

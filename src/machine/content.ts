@@ -6,6 +6,7 @@ import { asciiBytes, asciiText, FlotillaError } from '../base/index.js';
  */
 
 const FORMAT = 1;
+const FORMAT_PREFIX = `{"format":${FORMAT},`;
 
 /** Encodes content as JSON, escaping all non-ASCII characters. */
 export function encodeContent(content: object): Uint8Array {
@@ -18,7 +19,10 @@ export function encodeContent(content: object): Uint8Array {
  * wrote the bytes. `what` describes them in that error, for example "a settings record".
  */
 export function decodeContent<Content>(what: string, bytes: Uint8Array): Content {
-  const { format, ...content } = JSON.parse(asciiText(bytes)) as { readonly format: unknown };
+  const text = asciiText(bytes);
+  // This runs for the progress of every consumer, and copying an object costs as much as parsing it.
+  if (text.startsWith(FORMAT_PREFIX)) return JSON.parse(`{${text.slice(FORMAT_PREFIX.length)}`) as Content;
+  const { format, ...content } = JSON.parse(text) as { readonly format: unknown };
   if (format === FORMAT) return content as Content;
   throw unknownContent(`${what} of format ${String(format)}`);
 }

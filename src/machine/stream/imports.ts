@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS, type LogIndex, present, viewOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, present, uint32At } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, type BatchHeader, IMPORT_FLAG, readBatch } from '../../event/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { CommittedRecord, Decision, Proposed } from '../state-machine.js';
@@ -61,7 +61,6 @@ interface StoredStep {
 
 /** Returns undefined if an events record has no steps, which spares other records an allocation. */
 export function importStepsIn(payload: Uint8Array): StoredStep[] | undefined {
-  const view = viewOf(payload);
   let steps: StoredStep[] | undefined;
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     if (payload[offset + 1] === IMPORT_FLAG) {
@@ -69,7 +68,7 @@ export function importStepsIn(payload: Uint8Array): StoredStep[] | undefined {
       steps ??= [];
       steps.push({ header, step: decodeContent<ImportStep>('an import step', body) });
     }
-    offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);
+    offset += BATCH_HEADER_BYTES + uint32At(payload, offset + 44);
   }
   return steps;
 }

@@ -8,7 +8,7 @@ import {
   logIndex,
   type Term,
   term,
-  viewOf,
+  uint32At,
   type Work,
 } from '../../base/index.js';
 import { type KeyedBatch, producerIdOf, type StoredKey } from '../../event/index.js';
@@ -151,8 +151,7 @@ export class RecentKeys {
 }
 
 function checkOf(hash: Uint8Array): number {
-  const view = viewOf(hash);
-  return view.getUint16(12, true) * 2 ** 32 + view.getUint32(8, true);
+  return (uint32At(hash, 12) & 0xffff) * 2 ** 32 + uint32At(hash, 8);
 }
 
 function* encodeRows(cells: NumberRows, oldest: number, size: number, sink: ByteSink): Work<Uint8Array> {

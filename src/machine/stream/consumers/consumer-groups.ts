@@ -176,7 +176,8 @@ export class ConsumerGroups {
   }
 
   /** Applies a progress update. Progress from another generation is ignored. */
-  progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress, sha256: Sha256): void {
+  progress(progress: GroupProgress, sha256: Sha256): void {
+    const { group: name, generation, position, reports = [] } = progress;
     const key = groupKey(name);
     const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
