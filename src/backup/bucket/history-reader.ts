@@ -1,14 +1,15 @@
-import { FlotillaError, firstWhere } from '../../base/index.js';
+import { FlotillaError, firstWhere, ignoreFailure, present } from '../../base/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
 import {
   type CatalogueCopy,
   type Checkpoint,
   follows,
+  isSamePosition,
   type LogRecord,
   type LogTail,
   tailAfter,
 } from '../../wire/index.js';
-import { initialCheckpoint, type Span } from '../model/chunks.js';
+import { initialCheckpoint, piecesOfChunk, type Span } from '../model/chunks.js';
 import type { HistoryObjects } from './history-objects.js';
 import { runAt, type StoredCatalogue, streamIn } from './history-state.js';
 import { type HistoryView, loadView } from './history-view.js';
@@ -45,14 +46,47 @@ export class HistoryReader {
     });
   }
 
+  /** A caller that asks for a second chunk will probably read on, so the later ones are streamed. */
   async *records(incarnation: string, { before, tail }: Span): AsyncGenerator<LogRecord[], void, undefined> {
     for (let after = before; after.index < tail.index; ) {
       const found = await this.read((reader) => this.recordsAfter(reader, incarnation, after));
       const records = found.slice(0, tail.index - after.index);
       const last = records.at(-1);
-      after = last === undefined ? tail : tailAfter(last);
       yield records;
+      after = last === undefined ? tail : yield* this.streamed(incarnation, { before: tailAfter(last), tail });
     }
+  }
+
+  /**
+   * Yields the whole chunks at the start of a span, a few records at a time, and downloads one chunk ahead. Stops at
+   * missing or corrupt data, which {@link read} may find elsewhere. Returns the position that it has reached.
+   */
+  private async *streamed(incarnation: string, { before, tail }: Span): AsyncGenerator<LogRecord[], LogTail> {
+    const { objects } = this;
+    const stream = streamIn(this.reader.view.state, incarnation);
+    const all = (stream && runAt(stream, before)?.chunks) ?? [];
+    const chunks = all.filter((chunk) => chunk.before.index >= before.index && chunk.tail.index <= tail.index);
+    let after = before;
+    let ahead: Promise<Buffer> | undefined;
+    try {
+      for (const [at, chunk] of chunks.entries()) {
+        if (!isSamePosition(after, chunk.before)) break;
+        const content = await (ahead ?? objects.read(chunk));
+        const next = chunks[at + 1];
+        ahead = next && objects.read(next);
+        ahead?.catch(ignoreFailure);
+        for (const records of piecesOfChunk(objects.urlOf(chunk.object), content, chunk)) {
+          after = tailAfter(present(records.at(-1), 'a piece has no records'));
+          yield records;
+        }
+      }
+    } catch (error) {
+      // At the end of the span, no further read would report it.
+      if (!isDataLoss(error) || after.index >= tail.index) throw error;
+    } finally {
+      await ahead?.catch(ignoreFailure);
+    }
+    return after;
   }
 
   private async recordsAfter(

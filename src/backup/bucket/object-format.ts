@@ -54,7 +54,9 @@ function compress(bytes: Buffer): Buffer | Promise<Buffer> {
 }
 
 function decompress(bytes: Buffer): Buffer | Promise<Buffer> {
-  return bytes.byteLength < INLINE_BYTES ? inflateRawSync(bytes) : promisify(inflateRaw)(bytes, ZLIB);
+  if (bytes.byteLength < INLINE_BYTES) return inflateRawSync(bytes);
+  // Each chunk waits for an event loop iteration, which is long during a restore.
+  return promisify(inflateRaw)(bytes, { chunkSize: Math.max(ZLIB.chunkSize, bytes.byteLength) });
 }
 
 function checksumOf(key: string, bytes: Buffer): number {
