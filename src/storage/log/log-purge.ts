@@ -184,12 +184,14 @@ export class LogPurge implements StoredPurge {
     const isNew = tail.index > cleanThrough;
     const hasLinks = erased.hasLinks?.(before.index, tail.index) === true;
     const hasEvents = erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1);
-    const isListed = hasLinks || hasEvents || erased.recurring?.overlaps(before.index + 1, tail.index) === true;
+    const hasOthers = hasLinks || erased.recurring?.overlaps(before.index + 1, tail.index) === true;
+    const isListed = hasEvents || hasOthers;
     // Every checkpoint after a schedule's record repeats its event.
     if (!isNew && !isListed && !erased.recurring?.overlaps(1, before.index)) return false;
     this.requireSpace(0);
     await this.log.checkpoints.purge(segment, through, erased.recurring, keepsErrors);
     if (isNew && (await this.mayHoldTruncated(segment))) return true;
+    if (hasEvents && !hasOthers && (await this.wasReceivedPurged(segment, erased, pacing))) return false;
     if (hasEvents && (await this.holdsFirstErased(segment, erased, pacing))) return true;
     return (isListed || segment.quotingIndex > cleanThrough) && (await this.holdsErased(segment, erased, pacing));
   }
@@ -206,6 +208,27 @@ export class LogPurge implements StoredPurge {
     // If the files are unreadable, the rewrite reports or repairs that.
     const writes = await settings.disk.countDatabaseWrites?.(segment.database.path).catch(ignoreFailure);
     return writes !== segment.tail.index - segment.before.index;
+  }
+
+  /**
+   * Whether the few records that a segment lists as `quoting` are purged, and hold all its erased events. A new replica
+   * would otherwise read its whole log again, although its leader has purged that.
+   */
+  private async wasReceivedPurged(segment: Segment, erased: RecordPurge, pacing: PurgePacing): Promise<boolean> {
+    const { before, tail, quoting } = segment;
+    if (quoting === undefined) return false;
+    let next = erased.counters.firstFrom(before.nextCounter);
+    for (const index of quoting.filter((each) => each < erased.through)) {
+      const records = await this.log.read(index, index, 1);
+      const [record] = records;
+      if (record === undefined || record.firstCounter > next) return false;
+      if ((await runSliced(pacing.slices, erased.purging(record))) !== record) return false;
+      next = erased.counters.firstFrom(record.firstCounter + record.eventCount);
+      await this.reportReceived(records);
+      this.recordWitness(segment, records);
+      await pacing.pace(bytesOf(records));
+    }
+    return next >= tail.nextCounter;
   }
 
   /** Looks up one erased event, which usually saves reading a segment before it is rewritten. */

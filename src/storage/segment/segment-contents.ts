@@ -15,6 +15,8 @@ export interface Landmark {
 
 /** The spacing of landmarks, chosen so that one short read finds a record. */
 const LANDMARK_SPACING_BYTES = 64 * 1024;
+/** Reading more records one by one would take longer than reading the segment. */
+const QUOTING_MAX = 128;
 
 /** A summary of a segment's records, as stored in its footer. */
 export interface ContentsSummary {
@@ -33,6 +35,8 @@ export interface ContentsSummary {
    * neither write nor use it.
    */
   readonly quotingIndex?: number | undefined;
+  /** All records that satisfy `mayQuoteEvents`, if they are few. It is not stored, so a restart loses it. */
+  readonly quoting?: readonly LogIndex[] | undefined;
 }
 
 /** The term of a record in the segment that starts after `before`. */
@@ -53,10 +57,13 @@ export class SegmentContents implements ContentsSummary {
   readonly memberships: IndexedMembership[];
   readonly landmarks: Landmark[];
   quotingIndex: number;
+  quoting: readonly LogIndex[] | undefined;
   private bytesSinceLandmark: number;
 
-  constructor({ tail, bytes, eventBytes, termStarts, memberships, landmarks, quotingIndex }: ContentsSummary) {
-    this.quotingIndex = quotingIndex ?? tail.index;
+  constructor(summary: ContentsSummary) {
+    const { tail, bytes, eventBytes, termStarts, memberships, landmarks } = summary;
+    this.quotingIndex = summary.quotingIndex ?? tail.index;
+    this.quoting = summary.quoting;
     this.tail = tail;
     this.bytes = bytes;
     this.eventBytes = eventBytes;
@@ -77,6 +84,7 @@ export class SegmentContents implements ContentsSummary {
       memberships: [],
       landmarks: [],
       quotingIndex: 0,
+      quoting: [],
     });
   }
 
@@ -91,7 +99,10 @@ export class SegmentContents implements ContentsSummary {
     this.bytesSinceLandmark += bytes.byteLength;
     this.bytes += bytes.byteLength;
     if (record.kind === 'events') this.eventBytes += bytes.byteLength;
-    if (mayQuoteEvents(record)) this.quotingIndex = index;
+    if (mayQuoteEvents(record)) {
+      this.quotingIndex = index;
+      this.quoting = this.quoting && this.quoting.length < QUOTING_MAX ? [...this.quoting, index] : undefined;
+    }
     this.tail = tailAfter(record);
   }
 
@@ -101,6 +112,7 @@ export class SegmentContents implements ContentsSummary {
       const keep = list.findIndex((item) => item.index > tail.index);
       if (keep !== -1) list.length = keep;
     }
+    this.quoting = this.quoting?.filter((index) => index <= tail.index);
     this.bytesSinceLandmark = LANDMARK_SPACING_BYTES;
     this.eventBytes = this.landmarks.at(-1)?.eventBytes ?? 0;
     this.tail = tail;

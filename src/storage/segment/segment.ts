@@ -44,7 +44,7 @@ export function stopAtCorruption(records: readonly LogRecord[], error: unknown):
 }
 
 /** The part of a sealed segment's summary that stays in memory. The footer's other lists would use too much memory. */
-type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts' | 'quotingIndex'>;
+type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts' | 'quotingIndex' | 'quoting'>;
 
 /**
  * Consecutive records of a Raft group's log, stored in a separate LevelDB. The last segment is open for writes, and its
@@ -126,6 +126,11 @@ export class Segment {
   /** See `ContentsSummary.quotingIndex`. */
   get quotingIndex(): number {
     return this.contents.quotingIndex ?? this.tail.index;
+  }
+
+  /** @internal See `ContentsSummary.quoting`. */
+  get quoting(): Sealed['quoting'] {
+    return this.contents.quoting;
   }
 
   /** The total size of the records written to the segment. */
@@ -396,8 +401,8 @@ export class Segment {
   }
 }
 
-function sealedOf({ tail, bytes, eventBytes, termStarts, quotingIndex }: Sealed): Sealed {
-  return { tail, bytes, eventBytes, termStarts, quotingIndex };
+function sealedOf({ tail, bytes, eventBytes, termStarts, quotingIndex, quoting }: Sealed): Sealed {
+  return { tail, bytes, eventBytes, termStarts, quotingIndex, quoting };
 }
 
 /** The read size of a search. It covers the records between two landmarks, unless one record is larger. */

@@ -39,6 +39,7 @@ import {
   withPurgedPayload,
 } from '../../wire/index.js';
 import type { RecordPurge } from '../ports.js';
+import { mayQuoteEvents } from './quoting-records.js';
 
 /**
  * The `purgedBy` of a record that was restored with blanks. Their erasure need not be in this log: it may follow the
@@ -98,6 +99,9 @@ export function* purgingRecord(record: LogRecord, erased: Erased): Work<LogRecor
   const change = kind === 'recurring' && recurring?.has(index) ? purgedRecurringChange(payload) : undefined;
   if (change !== undefined) return withPurgedPayload(record, [change], through);
   if (kind !== 'events') return record;
+  // Until a purge has finished, this runs for every record that is read.
+  const hasErased = counters.overlaps(record.firstCounter, record.firstCounter + record.eventCount - 1);
+  if (!hasErased && !mayQuoteEvents(record)) return record;
 
   const parts = partsOf(record).filter(({ header }) => header.flags !== DIGESTS_FLAG);
   const digests = new Map(originalDigestsIn(payload)?.map((digest) => [digest[0], digest]));

@@ -3,6 +3,7 @@ import { progressIn } from '../../event/index.js';
 import { decodeProgress, type GroupProgress, hasEventContent } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 
+const COLON = 0x3a;
 const QUOTING_FIELDS = (['reports', 'deferred'] satisfies (keyof GroupProgress)[]).map((name) =>
   asciiBytes(`${name}":`),
 );
@@ -15,8 +16,7 @@ export function mayQuoteEvents({ kind, payload, purgedBy }: LogRecord): boolean 
   if (purgedBy !== undefined || kind === 'aggregate-snapshot' || kind === 'attributed-snapshot') return true;
   if (kind !== 'events') return false;
   return progressIn(payload).some((body) => {
-    const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
-    if (QUOTING_FIELDS.every((field) => text.indexOf(field) === -1)) return false;
+    if (!hasQuotingField(body)) return false;
     try {
       return hasEventContent(decodeProgress(body), false);
     } catch {
@@ -24,4 +24,17 @@ export function mayQuoteEvents({ kind, payload, purgedBy }: LogRecord): boolean 
       return true;
     }
   });
+}
+
+/** Progress is about 100 bytes long, for which a loop costs less than a native search. */
+function hasQuotingField(body: Uint8Array): boolean {
+  for (let at = 0; at < body.length; at++) {
+    if (body[at] !== COLON) continue;
+    for (const field of QUOTING_FIELDS) {
+      let matched = 1;
+      while (matched < field.length && body[at - matched] === field[field.length - 1 - matched]) matched++;
+      if (matched === field.length) return true;
+    }
+  }
+  return false;
 }

@@ -6,7 +6,7 @@ import { CounterSet, logIndex, VERSION_7 } from '../../../src/base/index.js';
 import { nodeDisk } from '../../../src/storage/index.js';
 import type { GroupStore } from '../../../src/storage/log/index.js';
 import { readFooter, Segment, segmentName, writeFooter } from '../../../src/storage/segment/index.js';
-import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
+import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import { UNSLICED } from '../../../src/stream/ports.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
@@ -92,5 +92,35 @@ test('a change of term causes a rewrite only if it truncated records', async (t)
   });
   assert.notDeepEqual((await filesHolding(dir, [marker])).get(marker), []);
   assert.deepEqual(await purgeEvent(t, dir, 3), { read: [3, 6], rewritten: [3, 6] });
+  assert.deepEqual((await filesHolding(dir, [marker])).get(marker), []);
+});
+
+test('a replica that received purged records reads only those, unless an erased event is elsewhere', async (t) => {
+  const [dir, marker] = [await scratchDirectory(t), newMarker()];
+  const node = await newNode(t, dir, 100 * SEGMENT_BYTES);
+  await node.directory.recordVersion(VERSION_7);
+  const chain = new RecordChain();
+  for (let at = 1; at <= 30; at++) {
+    const namespace = at === 20 ? `/${marker}` : '/a';
+    chain.records.push(sealBatches(chain.tail, [{ events: [{ namespace, data: new Uint8Array(10) }] }]));
+  }
+  const { index: through } = chain.add({ kind: 'no-op', bytes: 0 });
+  const received = { through, counters: CounterSet.of([5, 25]) };
+  await node.storage.persist(append(chain.records.map((record) => purgeRecord(record, received))));
+  const store = node.storage.group(GROUP) as GroupStore;
+  store.recordCommitIndex(through);
+  const pacing = { slices: UNSLICED, step: (run) => run(), pace: async () => undefined };
+  const reads = t.mock.method(Segment.prototype, 'read').mock;
+  await store.purge.purgeLog(recordPurgeOf(received), pacing);
+  assert.deepEqual(
+    reads.calls.map((call) => call.arguments.slice(0, 2)),
+    [5, 25].map((index) => [index, index]),
+  );
+
+  const { index: later } = chain.add({ kind: 'no-op', bytes: 0 });
+  await node.storage.persist(append(chain.records.slice(-1)));
+  store.recordCommitIndex(later);
+  await store.purge.purgeLog(recordPurgeOf({ through: later, counters: CounterSet.of([5, 20, 25]) }), pacing);
+  await node.close();
   assert.deepEqual((await filesHolding(dir, [marker])).get(marker), []);
 });
