@@ -53,7 +53,7 @@ const OWNERS = {
   '@grpc/reflection': 'src/rpc',
   'grpc-health-check': 'src/rpc',
   'classic-level': 'src/storage',
-  '@node-rs/crc32': 'src/storage',
+  '@node-rs/crc32': '(src/stream|src/storage)',
   koffi: '(src/platform|src/node)',
   snappy: '(src/stream|src/storage)',
   croner: 'src/stream',

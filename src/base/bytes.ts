@@ -77,9 +77,9 @@ export class ByteSink {
     return this.end;
   }
 
-  /** @internal */
-  get capacityBytes(): number {
-    return this.buffer.length;
+  /** @internal The content and the free space after it, valid until the next write. It costs less than a view. */
+  get memory(): Uint8Array<ArrayBuffer> {
+    return this.buffer;
   }
 
   clear(): void {
@@ -99,6 +99,16 @@ export class ByteSink {
   moveTo(target: ByteSink): void {
     this.copyTo(target);
     this.clear();
+  }
+
+  /** @internal Replaces a range of the content with the content of `source`, which must not be shorter. */
+  replace(start: number, end: number, source: ByteSink): void {
+    const growth = source.end - (end - start);
+    this.reserve(growth);
+    const { buffer } = this;
+    if (growth > 0) buffer.copyWithin(end + growth, end, this.end);
+    for (let at = 0; at < source.end; at++) buffer[start + at] = source.buffer[at] ?? 0;
+    this.end += growth;
   }
 
   append(source: Uint8Array, start: number, end: number): void {

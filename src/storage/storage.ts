@@ -15,7 +15,7 @@ import type {
 import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
 import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, guardedVersionOf, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
-import { mergeInThread, OpenFiles } from './index-files/index.js';
+import { OpenFiles, writeInThread } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
 import {
   cleanGroupsDirectory,
@@ -138,7 +138,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         segmentBytes,
         openFiles: new OpenFiles(disk),
         hasSpaceFor: (bytes) => isDiskOk() && bytes <= spareBytes(),
-        mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
+        writeInThread: disk.isOfHost === true ? writeInThread : undefined,
       },
       repair: this.repairContext,
       thinsCheckpoints: () => versionHas(guardedVersionOf(directory.identity), FEATURES.sparseCheckpoints),

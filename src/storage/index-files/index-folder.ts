@@ -2,6 +2,7 @@ import { basename, dirname, join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import {
   type FileEntry,
+  type FlushJob,
   IndexFault,
   type IndexFolder,
   type IndexOutput,
@@ -17,8 +18,8 @@ export interface IndexFileSettings {
   readonly segmentBytes: number;
   readonly openFiles: OpenFiles;
   readonly hasSpaceFor: (bytes: number) => boolean;
-  readonly mergeInThread?:
-    | ((directory: string, job: MergeJob, signal: AbortSignal) => Promise<FileEntry[]>)
+  readonly writeInThread?:
+    | ((directory: string, job: MergeJob | FlushJob, signal: AbortSignal) => Promise<FileEntry[]>)
     | undefined;
 }
 
@@ -26,7 +27,7 @@ export interface IndexFileSettings {
 export class StoredIndexFolder implements IndexFolder {
   readonly segmentBytes: number;
   readonly hasSpaceFor: IndexFolder['hasSpaceFor'];
-  readonly mergeInThread: IndexFolder['mergeInThread'];
+  readonly writeInThread: IndexFolder['writeInThread'];
   private readonly directory: string;
   private readonly settings: IndexFileSettings;
   /** The paths of the files that may be open, by name. */
@@ -36,12 +37,12 @@ export class StoredIndexFolder implements IndexFolder {
   private isClosed = false;
 
   constructor(directory: string, settings: IndexFileSettings) {
-    const { mergeInThread } = settings;
+    const { writeInThread } = settings;
     this.directory = directory;
     this.settings = settings;
     this.segmentBytes = settings.segmentBytes;
     this.hasSpaceFor = settings.hasSpaceFor;
-    this.mergeInThread = mergeInThread && ((job, signal) => this.run(() => mergeInThread(directory, job, signal)));
+    this.writeInThread = writeInThread && ((job, signal) => this.run(() => writeInThread(directory, job, signal)));
   }
 
   list(): Promise<string[]> {

@@ -1,8 +1,8 @@
 import { Worker } from 'node:worker_threads';
-import { type FileEntry, IndexFault, type MergeJob } from '../../stream/event-index/index.js';
+import { type FileEntry, type FlushJob, IndexFault, type MergeJob } from '../../stream/event-index/index.js';
 
 export type MergeRequest =
-  | { readonly kind: 'start'; readonly id: number; readonly directory: string; readonly job: MergeJob }
+  | { readonly kind: 'start'; readonly id: number; readonly directory: string; readonly job: MergeJob | FlushJob }
   | { readonly kind: 'stop'; readonly id: number };
 
 /** The files that the merge wrote, or its fault. */
@@ -14,6 +14,9 @@ export interface MergeResponse {
   readonly outcome: MergeOutcome;
 }
 
+/** Merges have a low priority and can take minutes. A build waits for its flushes, so they get a separate thread. */
+export type ThreadRole = 'merges' | 'flushes';
+
 const WORKER = import.meta.url.endsWith('.ts') ? './merge-worker.ts' : './merge-worker.js';
 
 /** How long the thread waits for another merge. Compiling its code again would cost as much as a typical merge. */
@@ -23,20 +26,22 @@ const IDLE_MS = 20_000;
 class MergeThread {
   /** Whether the thread has ended or is about to. */
   isClosed = false;
-  private readonly worker = new Worker(new URL(WORKER, import.meta.url), {
-    resourceLimits: { maxYoungGenerationSizeMb: 4 },
-  });
+  private readonly worker: Worker;
   private readonly running = new Map<number, (outcome: MergeOutcome) => void>();
   private lastId = 0;
   private idleTimer: NodeJS.Timeout | undefined;
 
-  constructor() {
+  constructor(workerData: ThreadRole) {
+    this.worker = new Worker(new URL(WORKER, import.meta.url), {
+      workerData,
+      resourceLimits: { maxYoungGenerationSizeMb: 4 },
+    });
     this.worker.on('message', ({ id, outcome }: MergeResponse) => this.running.get(id)?.(outcome));
     this.worker.on('error', ({ message }) => this.failAll(message));
     this.worker.once('exit', () => this.failAll('the merge thread has exited'));
   }
 
-  async merge(directory: string, job: MergeJob, signal: AbortSignal): Promise<MergeOutcome> {
+  async merge(directory: string, job: MergeJob | FlushJob, signal: AbortSignal): Promise<MergeOutcome> {
     clearTimeout(this.idleTimer);
     this.worker.ref();
     const id = ++this.lastId;
@@ -71,11 +76,18 @@ class MergeThread {
   }
 }
 
-let thread: MergeThread | undefined;
+const threads = new Map<ThreadRole, MergeThread>();
 
-/** Merges index runs on a worker thread. */
-export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<FileEntry[]> {
-  if (thread === undefined || thread.isClosed) thread = new MergeThread();
+/** Merges index runs, or flushes a memory table, on a worker thread. */
+export async function writeInThread(
+  directory: string,
+  job: MergeJob | FlushJob,
+  signal: AbortSignal,
+): Promise<FileEntry[]> {
+  const role = 'table' in job ? 'flushes' : 'merges';
+  const known = threads.get(role);
+  const thread = known === undefined || known.isClosed ? new MergeThread(role) : known;
+  threads.set(role, thread);
   const outcome = await thread.merge(directory, job, signal);
   if (Array.isArray(outcome)) return outcome;
   throw new IndexFault(outcome.kind, outcome.message, { file: outcome.file });

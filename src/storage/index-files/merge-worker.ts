@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parentPort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
 import type { TimeSlices } from '../../async/index.js';
 import { lowerThreadPriority } from '../../platform/index.js';
-import { IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
+import { type FlushJob, flushTable, IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
 import { nodeFiles } from '../disk/index.js';
 import { StoredIndexFolder } from './index-folder.js';
-import type { MergeOutcome, MergeRequest, MergeResponse } from './merge-thread.js';
+import type { MergeOutcome, MergeRequest, MergeResponse, ThreadRole } from './merge-thread.js';
 import { OpenFiles } from './open-files.js';
 
 const SLICE_MS = 10;
@@ -53,8 +53,8 @@ function free({ buffer, byteLength }: Uint8Array): void {
 /** The running merges, by id. They interleave whenever one waits for a read. */
 const running = new Map<number, MergeSlices>();
 
-async function merge(id: number, directory: string, job: MergeJob): Promise<void> {
-  const slices = new MergeSlices(job.share ?? 1);
+async function merge(id: number, directory: string, job: MergeJob | FlushJob): Promise<void> {
+  const slices = new MergeSlices('table' in job ? 1 : (job.share ?? 1));
   running.set(id, slices);
   // The main thread has checked the disk space and chosen the runs.
   const openFiles = new OpenFiles(nodeFiles, OPEN_FILES);
@@ -62,17 +62,19 @@ async function merge(id: number, directory: string, job: MergeJob): Promise<void
   const folder = new StoredIndexFolder(directory, settings);
   let outcome: MergeOutcome;
   try {
-    outcome = await mergeRuns({ read: folder.read.bind(folder), write: folder.write.bind(folder), free }, job, slices);
+    const files = { read: folder.read.bind(folder), write: folder.write.bind(folder), free };
+    outcome = await ('table' in job ? flushTable(files, job) : mergeRuns(files, job, slices));
   } catch (error) {
     if (!(error instanceof IndexFault)) throw error;
     outcome = { kind: error.kind, message: error.message, file: error.file };
   }
+  if ('table' in job) for (const bytes of [job.table.entries, job.table.postings]) free(new Uint8Array(bytes.buffer));
   await folder.close();
   running.delete(id);
   parentPort?.postMessage({ id, outcome } satisfies MergeResponse);
 }
 
-lowerThreadPriority();
+if ((workerData as ThreadRole) === 'merges') lowerThreadPriority();
 // The first transfer makes V8 discard all optimized code that reads a buffer, so do it before there is any.
 free(new Uint8Array(1));
 

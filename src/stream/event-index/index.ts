@@ -9,8 +9,10 @@ export { loadRows } from './query/load.js';
 export { needsIndex, Search, type SearchOptions } from './query/search.js';
 export type { UntaggedTerms } from './query/untagged-records.js';
 export { IndexBudget } from './tree/budget.js';
+export { flushTable } from './tree/flush.js';
 export {
   type FileEntry,
+  type FlushJob,
   IndexFault,
   type IndexFolder,
   type IndexOutput,

@@ -52,27 +52,42 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
 }
 
 test('a merge on a thread writes the same run, and reports a corrupt input', async (t) => {
-  const { mergeInThread } = await import(BUILT);
+  const { writeInThread } = await import(BUILT);
   const { directory, folder, openFiles, job, name, contentOf } = await withRuns(t);
   const { signal } = new AbortController();
   const inline = await contentOf(await mergeRuns(folder, job));
   assert.equal(openFiles.size, 2);
   for (const [{ name }] of inline) await folder.remove(name);
-  assert.deepEqual(await contentOf(await mergeInThread(directory, job, signal)), inline);
+  assert.deepEqual(await contentOf(await writeInThread(directory, job, signal)), inline);
   await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(7, 600, 610));
-  await assert.rejects(mergeInThread(directory, job, signal), { kind: 'corrupt', file: name });
+  await assert.rejects(writeInThread(directory, job, signal), { kind: 'corrupt', file: name });
+});
+
+test('a flush on a thread writes the same run, and leaves the table usable', async (t) => {
+  const { writeInThread } = await import(BUILT);
+  const { directory, folder, job, contentOf } = await withRuns(t);
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0, 3);
+  for (const record of recordsOf(['/b/2', '/a/1', '/b/1'], 500)) finish(table.adding(record));
+  const target = { coverage: job.coverage, output: 'flushed-', fileBytes: 16 * 1024, compresses: false };
+  const files = await writeInThread(directory, { ...target, table: table.content }, new AbortController().signal);
+  const threaded = await contentOf(files);
+  assert.ok(files.length > 1);
+  assert.deepEqual(
+    await contentOf(await writeRun(folder, target, async (each) => finish(table.writing(each)))),
+    threaded,
+  );
 });
 
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
-  const { mergeInThread } = await import(BUILT);
+  const { writeInThread } = await import(BUILT);
   const { directory, folder, job, name, contentOf } = await withRuns(t, 2000);
   // A purge frees a chunk of 256 KiB when it has read two more.
   assert.ok((await readFile(join(directory, name))).byteLength > 3 * 256 * 1024);
   const purge = { through: 200, counters: [[100, 120]] as const };
   const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged-', fileBytes: 2 ** 30, purge }];
   const stop = new AbortController();
-  const stopped = mergeInThread(directory, { ...job, output: 'stopped' }, stop.signal);
-  const others = jobs.map((each) => mergeInThread(directory, each, new AbortController().signal));
+  const stopped = writeInThread(directory, { ...job, output: 'stopped' }, stop.signal);
+  const others = jobs.map((each) => writeInThread(directory, each, new AbortController().signal));
   stop.abort();
   await Promise.all([assert.rejects(stopped, { kind: 'unavailable' }), ...others]);
   for (const [at, each] of jobs.entries())

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
-import { IndexWriter } from '../../../src/stream/event-index/index.js';
+import { IndexFault, IndexWriter } from '../../../src/stream/event-index/index.js';
 import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/wire/index.js';
 import { recordsOf } from '../../storage/event-records.js';
 import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
@@ -37,6 +37,16 @@ test('compacting a finished index merges its small runs, and leaves the large on
   await writer.compact();
   await writer.close();
   assert.deepEqual(runs(), ['0-200', '200-400', '400-430']);
+});
+
+test('a build writes its tables itself if the thread fails', async (t) => {
+  const { log, writer, runs } = await withRuns([5]);
+  const writeInThread = t.mock.fn(() => Promise.reject(new IndexFault('unavailable', 'the thread has exited')));
+  Object.assign(log.indexFolder, { writeInThread });
+  await writer.add(recordsOf(['/a', '/b'], 5005).slice(5));
+  await writer.finish();
+  await writer.close();
+  assert.deepEqual([writeInThread.mock.callCount(), runs()], [1, ['0-5', '5-5005']]);
 });
 
 test('opening an index compares all runs with the log at once, and keeps those before a mismatch', async () => {

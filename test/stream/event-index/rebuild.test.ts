@@ -323,7 +323,7 @@ test('a repair does not wait for the merge thread, which a busy machine starves'
   const { cluster, stream } = await filled((at) => ({ ...deposit(at), data: Buffer.alloc(1500) }), 2 ** 20, 1600);
   await cluster.advance(TICKS_MS);
   assert.ok(treeOf(cluster).runs[0].plainBytes > 2 ** 20);
-  Object.assign(stream.index['options'].stored.indexFolder, { mergeInThread: () => new Promise(() => undefined) });
+  Object.assign(stream.index['options'].stored.indexFolder, { writeInThread: () => new Promise(() => undefined) });
   await erase(cluster, 1);
   await repair(cluster, entriesOf(cluster)[0].name);
   assert.deepEqual(await load(cluster, 1), [2]);

@@ -33,7 +33,7 @@ export function writePage(
     base ||= key ?? '';
   }
   const bounds = { index, count: last - first + 1, first, last, firstActor, lastActor: firstActor };
-  writePosting(sink, bounds, FORMS.value, base === '' ? undefined : names.bytes);
+  writePosting(sink, bounds, FORMS.value, base === '' ? undefined : names);
 }
 
 function writeDifference(key: string, base: string): void {

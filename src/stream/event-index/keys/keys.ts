@@ -1,5 +1,4 @@
 import { crc32 } from 'node:zlib';
-import { asciiText } from '../../../base/index.js';
 import { NAME_END, type NamespaceFilter } from '../../../event/index.js';
 
 /*
@@ -79,16 +78,18 @@ export function typeKey(typeHash: string): string {
   return String.fromCharCode(KEY_KINDS.type) + typeHash;
 }
 
+export const TAG_PREFIX = String.fromCharCode(KEY_KINDS.tag);
+
 /** Returns the key for a tag and a type hash. Without a hash, returns the common prefix of all the tag's keys. */
 export function tagKey(tag: string, typeHash = ''): string {
-  return `${String.fromCharCode(KEY_KINDS.tag)}${keyOf(tag)}\0${typeHash}`;
+  return `${TAG_PREFIX}${keyOf(tag)}\0${typeHash}`;
 }
 
 /**
  * A special key that lists the tagged events of records with too many tags to index. Every query by tag must read those
  * records.
  */
-export const UNLISTED_TAGS = String.fromCharCode(KEY_KINDS.tag);
+export const UNLISTED_TAGS = TAG_PREFIX;
 
 export const LINK_PREFIX = String.fromCharCode(KEY_KINDS.link);
 
@@ -148,7 +149,10 @@ export function keyAfter(key: string): string {
 }
 
 export function hashKey(kind: KeyKind, hash: Uint8Array): string {
-  return String.fromCharCode(kind) + asciiText(hash);
+  // A concatenation would have to be flattened for each use.
+  const codes: number[] = [kind];
+  for (let at = 0; at < hash.length; at++) codes.push(hash[at] ?? 0);
+  return String.fromCharCode(...codes);
 }
 
 export function counterKey(kind: KeyKind, counter: number): string {

@@ -44,8 +44,11 @@ export interface Posting {
 
 /** Receives the postings of a record. */
 export interface PostingSink {
-  /** Starts the posting of a key, which the caller must write to the result at once. */
-  open(key: string): ByteSink;
+  /**
+   * Starts the posting of a key, which the caller must write to the result at once. The key may be given in parts,
+   * because joining them would cost more than storing them.
+   */
+  open(key: string, second?: string, third?: string): ByteSink;
 }
 
 /** Receives the postings of events. */
@@ -53,7 +56,7 @@ export interface EventSink extends PostingSink {
   /** Undefined in format 2, which has neither tag names in its keys nor component keys. */
   readonly tagNames: TagNames | undefined;
   /** Gives a key the posting that was written last. */
-  repeat(key: string): void;
+  repeat(key: string, second?: string, third?: string): void;
   /** Must be called for each event with tags. */
   noteTagged(typeHash: string, namespace: string): void;
 }
@@ -63,7 +66,12 @@ type Bounds = Pick<Posting, 'index' | 'count' | 'first' | 'last' | 'firstActor' 
 const NO_BYTES = new Uint8Array(0);
 const idList = new ByteSink();
 
-export function writePosting(sink: ByteSink, bounds: Bounds, form: Form, payload: Uint8Array = NO_BYTES): void {
+export function writePosting(
+  sink: ByteSink,
+  bounds: Bounds,
+  form: Form,
+  payload: Uint8Array | ByteSink = NO_BYTES,
+): void {
   writeStart(sink, bounds, form, payload.byteLength);
   sink.varint(bounds.first);
   sink.varint(bounds.firstActor);
@@ -71,7 +79,8 @@ export function writePosting(sink: ByteSink, bounds: Bounds, form: Form, payload
     sink.varint(bounds.last - bounds.first);
     sink.varint(bounds.lastActor);
   }
-  sink.append(payload, 0, payload.byteLength);
+  if (payload instanceof ByteSink) payload.copyTo(sink);
+  else if (payload !== NO_BYTES) sink.append(payload, 0, payload.byteLength);
 }
 
 /** Writes a posting that belongs to a record, not to its events. The meaning of `first` depends on the kind of key. */
@@ -129,7 +138,7 @@ export function writeIdsPosting(
     actor = next;
   }
   const bounds = { index, count, first, last, firstActor, lastActor: isOneActor ? actors : actors(last) };
-  writePosting(sink, bounds, form, isImplied ? NO_BYTES : idList.bytes);
+  writePosting(sink, bounds, form, isImplied ? NO_BYTES : idList);
 }
 
 /** The actors of the events that {@link writeIdsPosting} listed, by counter in ascending order. */

@@ -1,7 +1,8 @@
-import { crc32 } from 'node:zlib';
+// For a block, this is several times faster than zlib's CRC-32.
+import { crc32 } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf } from '../../../base/index.js';
-import { compareKeyAt, keyAt, keyEnd, lowerBound, type SortedEntries } from './entries.js';
+import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, lowerBound, type SortedEntries } from './entries.js';
 import { IndexFault } from './folder.js';
 
 /*
@@ -94,8 +95,7 @@ export class Block implements SortedEntries {
     const index = source.varint();
     const offset = source.varint();
     const count = source.varint();
-    const end = row + 1 < this.rows ? this.startOf(row + 1) : this.trailer;
-    return { index, offset, count, start: source.position, end };
+    return { index, offset, count, start: source.position, end: this.endOf(row) };
   }
 
   /** Negative if the row's key is less than `key`, and 0 if they are equal. */
@@ -116,32 +116,68 @@ export class Block implements SortedEntries {
     return this.uint16(this.trailer + 2 * row);
   }
 
+  endOf(row: number): number {
+    return row + 1 < this.rows ? this.startOf(row + 1) : this.trailer;
+  }
+
   private uint16(at: number): number {
     return (this.bytes[at] ?? 0) | ((this.bytes[at + 1] ?? 0) << 8);
   }
 }
 
+const rowNumbers = new ByteSink();
+
 /** Every row must start within the first 64 KiB of its block. */
 export class BlockBuilder {
   /** Write a row's postings here after {@link addRow}. */
   readonly sink = new ByteSink(8192);
-  lastKey = '';
   lastIndex = 0;
   private readonly starts: number[] = [];
+  private lastStart = 0;
+  private postingsStart = 0;
 
   get rows(): number {
     return this.starts.length;
   }
 
-  addRow(key: string, index: number, offset: number, count: number): void {
+  /** The size of the last row's postings. */
+  get postingBytes(): number {
+    return this.sink.byteLength - this.postingsStart;
+  }
+
+  /** A copy of the last row's key, as an entry. */
+  get lastEntry(): Buffer {
+    return copyOfKey(this.sink.memory, this.lastStart);
+  }
+
+  /** The block must have a row. */
+  endsWithKey(keys: Uint8Array, entry: number): boolean {
+    return haveSameKey(this.sink.memory, this.lastStart, keys, entry);
+  }
+
+  /** Starts a row with the key of an entry. */
+  addRow(keys: Uint8Array, entry: number, index: number, offset: number, count: number): void {
     const { sink } = this;
-    this.starts.push(sink.byteLength);
-    sink.uint16(key.length);
-    sink.latin1(key);
+    this.lastStart = sink.byteLength;
+    this.starts.push(this.lastStart);
+    sink.append(keys, entry, keyEnd(keys, entry));
     sink.varint(index);
     sink.varint(offset);
     sink.varint(count);
-    this.lastKey = key;
+    this.postingsStart = sink.byteLength;
+    this.lastIndex = index;
+  }
+
+  /** Raises the numbers of the last row, after it has received further postings. */
+  updateRow(index: number, offset: number, count: number): void {
+    const { sink } = this;
+    const start = keyEnd(sink.memory, this.lastStart);
+    rowNumbers.clear();
+    rowNumbers.varint(index);
+    rowNumbers.varint(offset);
+    rowNumbers.varint(count);
+    sink.replace(start, this.postingsStart, rowNumbers);
+    this.postingsStart = start + rowNumbers.byteLength;
     this.lastIndex = index;
   }
 

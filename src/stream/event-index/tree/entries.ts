@@ -11,12 +11,37 @@ export function keyAt(bytes: Buffer, entry: number): string {
   return bytes.toString('latin1', entry + 2, keyEnd(bytes, entry));
 }
 
+/** Returns an entry without a value, at offset 0. */
+export function copyOfKey(bytes: Uint8Array, entry: number): Buffer {
+  const copy = Buffer.allocUnsafe(keyEnd(bytes, entry) - entry);
+  for (let at = 0; at < copy.length; at++) copy[at] = bytes[entry + at] ?? 0;
+  return copy;
+}
+
 /** Compares from the end, at which sorted neighbors differ. */
-export function hasKeyAt(bytes: Uint8Array, entry: number, key: string): boolean {
-  let at = keyEnd(bytes, entry) - entry - 2;
-  if (at !== key.length) return false;
-  while (at > 0 && bytes[entry + 1 + at] === key.charCodeAt(at - 1)) at--;
-  return at === 0;
+export function haveSameKey(left: Uint8Array, leftEntry: number, right: Uint8Array, rightEntry: number): boolean {
+  let at = keyEnd(left, leftEntry) - leftEntry;
+  if (at !== keyEnd(right, rightEntry) - rightEntry) return false;
+  while (--at > 1) if (left[leftEntry + at] !== right[rightEntry + at]) return false;
+  return true;
+}
+
+/** Negative if the left key is less, and 0 if they are equal. Their first `depth` bytes must agree. */
+export function compareEntries(
+  left: Uint8Array,
+  leftEntry: number,
+  right: Uint8Array,
+  rightEntry: number,
+  depth = 0,
+): number {
+  const leftLength = keyEnd(left, leftEntry) - leftEntry;
+  const rightLength = keyEnd(right, rightEntry) - rightEntry;
+  const end = Math.min(leftLength, rightLength);
+  for (let at = 2 + depth; at < end; at++) {
+    const difference = (left[leftEntry + at] ?? 0) - (right[rightEntry + at] ?? 0);
+    if (difference !== 0) return difference;
+  }
+  return leftLength - rightLength;
 }
 
 /** The length of the common prefix of an entry's key and `key`, which is known to be at least `known`. */
@@ -78,42 +103,76 @@ const ALL_EQUAL = 2 ** 16;
 /** A digit of the radix sort is a byte plus 1, or 0 at the end of a key. */
 const digitEnds = new Uint32Array(257);
 
-/** Sorts entries by key with a stable radix sort, most significant byte first. */
+/** Some entries whose keys agree in their first `depth` bytes. */
+interface SortRange {
+  readonly start: number;
+  readonly end: number;
+  readonly depth: number;
+}
+
+/**
+ * Sorts entries by key with a stable radix sort, most significant byte first. Its loops are separate functions, because
+ * it is called too rarely for V8 to optimize it well.
+ */
 export function sortEntries(bytes: Uint8Array, entries: Uint32Array): void {
   const unsorted = new Uint32Array(entries.length);
   const digits = new Uint16Array(entries.length);
-  // The keys of a range agree in their first `depth` bytes.
-  const ranges = [{ start: 0, end: entries.length, depth: 0 }];
+  const ranges: SortRange[] = [{ start: 0, end: entries.length, depth: 0 }];
   for (let range = ranges.pop(); range !== undefined; range = ranges.pop()) {
-    const { start, end, depth } = range;
-    if (end - start <= INSERTION_SORT_MAX) {
-      insertionSort(bytes, entries, start, end, depth);
-      continue;
+    const { start, end } = range;
+    const depth = commonLength(bytes, entries, range);
+    if (depth === ALL_EQUAL) continue;
+    if (end - start <= INSERTION_SORT_MAX) insertionSort(bytes, entries, start, end, depth);
+    else {
+      const split = { start, end, depth };
+      countDigits(bytes, entries, split, unsorted, digits);
+      splitRange(split, ranges);
+      distribute(entries, split, unsorted, digits);
     }
-    let shared = ALL_EQUAL;
-    for (let at = end - 1; at > start && shared > depth; at--)
-      shared = firstDifference(bytes, entries[start] ?? 0, entries[at] ?? 0, depth, shared);
-    if (shared === ALL_EQUAL) continue;
-    digitEnds.fill(0);
-    for (let at = start; at < end; at++) {
-      const entry = entries[at] ?? 0;
-      const digit = entry + 2 + shared < keyEnd(bytes, entry) ? (bytes[entry + 2 + shared] ?? 0) + 1 : 0;
-      unsorted[at] = entry;
-      digits[at] = digit;
-      digitEnds[digit] = (digitEnds[digit] ?? 0) + 1;
-    }
-    for (let digit = 0, next = start; next < end; digit++) {
-      const count = digitEnds[digit] ?? 0;
-      if (count > 1 && digit > 0) ranges.push({ start: next, end: next + count, depth: shared + 1 });
-      next += count;
-      digitEnds[digit] = next;
-    }
-    for (let at = end - 1; at >= start; at--) {
-      const digit = digits[at] ?? 0;
-      const target = (digitEnds[digit] ?? 0) - 1;
-      digitEnds[digit] = target;
-      entries[target] = unsorted[at] ?? 0;
-    }
+  }
+}
+
+/** The length of the prefix that all keys of a range share. */
+function commonLength(bytes: Uint8Array, entries: Uint32Array, { start, end, depth }: SortRange): number {
+  let shared = ALL_EQUAL;
+  for (let at = end - 1; at > start && shared > depth; at--)
+    shared = firstDifference(bytes, entries[start] ?? 0, entries[at] ?? 0, depth, shared);
+  return shared;
+}
+
+function countDigits(
+  bytes: Uint8Array,
+  entries: Uint32Array,
+  { start, end, depth }: SortRange,
+  unsorted: Uint32Array,
+  digits: Uint16Array,
+): void {
+  digitEnds.fill(0);
+  for (let at = start; at < end; at++) {
+    const entry = entries[at] ?? 0;
+    const digit = entry + 2 + depth < keyEnd(bytes, entry) ? (bytes[entry + 2 + depth] ?? 0) + 1 : 0;
+    unsorted[at] = entry;
+    digits[at] = digit;
+    digitEnds[digit] = (digitEnds[digit] ?? 0) + 1;
+  }
+}
+
+/** Turns the counts of the digits into their ends, and adds the ranges that remain to be sorted. */
+function splitRange({ start, end, depth }: SortRange, ranges: SortRange[]): void {
+  for (let digit = 0, next = start; next < end; digit++) {
+    const count = digitEnds[digit] ?? 0;
+    if (count > 1 && digit > 0) ranges.push({ start: next, end: next + count, depth: depth + 1 });
+    next += count;
+    digitEnds[digit] = next;
+  }
+}
+
+function distribute(entries: Uint32Array, { start, end }: SortRange, unsorted: Uint32Array, digits: Uint16Array): void {
+  for (let at = end - 1; at >= start; at--) {
+    const digit = digits[at] ?? 0;
+    const target = (digitEnds[digit] ?? 0) - 1;
+    digitEnds[digit] = target;
+    entries[target] = unsorted[at] ?? 0;
   }
 }
 
@@ -152,16 +211,8 @@ export function insertEntry(bytes: Uint8Array, entries: number[], entry: number)
   entries.splice(low, 0, entry);
 }
 
-/** Compares the keys of two entries that agree in their first `depth` bytes. */
 function isLess(bytes: Uint8Array, left: number, right: number, depth: number): boolean {
-  const leftLength = keyEnd(bytes, left) - left;
-  const rightLength = keyEnd(bytes, right) - right;
-  const end = Math.min(leftLength, rightLength);
-  for (let at = 2 + depth; at < end; at++) {
-    const difference = (bytes[left + at] ?? 0) - (bytes[right + at] ?? 0);
-    if (difference !== 0) return difference < 0;
-  }
-  return leftLength < rightLength;
+  return compareEntries(bytes, left, bytes, right, depth) < 0;
 }
 
 function insertionSort(bytes: Uint8Array, entries: Uint32Array, start: number, end: number, depth: number): void {

@@ -1,8 +1,10 @@
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { areRelated, holdsCopies, isLinkKey, KEY_KINDS, mayRepeatRecord, UNLISTED_TAGS } from '../keys/keys.js';
+import { ByteSink } from '../../../base/index.js';
+import { areRelated, holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.js';
 import type { IndexFormat } from '../keys/posting.js';
-import { appendChecksum, type Block, BlockBuilder, blockSeed, type Row } from './block.js';
-import type { IndexOutput, TreeLayout } from './folder.js';
+import { appendChecksum, type Block, BlockBuilder, blockSeed } from './block.js';
+import { copyOfKey, haveSameKey, keyAt, keyEnd } from './entries.js';
+import type { FileRange, IndexOutput, TreeLayout } from './folder.js';
+import { KeyedPostings } from './keyed-postings.js';
 
 /** A key with more postings than fit here continues in another row. */
 const ROW_BYTES = 1024;
@@ -18,6 +20,12 @@ const INNER_BYTES = 4096;
 /** The minimum number of rows in an inner block, which keeps the tree shallow if keys are long. */
 const INNER_ROWS_MIN = 8;
 const WRITE_BYTES = 128 * 1024;
+/**
+ * Lists of ids count this many times toward the size of a file. They are dense, and one event is in several of them, so
+ * they would otherwise dominate the cost of a purge.
+ */
+const ID_LIST_WEIGHT = 8;
+const NO_KEY: Buffer = Buffer.alloc(2);
 
 export interface FileOptions {
   readonly format: IndexFormat;
@@ -27,41 +35,75 @@ export interface FileOptions {
   readonly compresses: boolean;
 }
 
+/** How the keys with the same first byte are stored. */
+interface Kind {
+  readonly byte: number;
+  readonly weight: number;
+  readonly mayRepeatRecord: boolean;
+  readonly compresses: boolean;
+  readonly leafBytes: typeof LEAF_BYTES;
+}
+
 /** Writes the B-tree of one file bottom-up, with one block per level in memory. */
 export class FileWriter {
+  /** The size that decides where a file ends. */
+  weightedBytes = 0;
   private plainBytes: number;
   private readonly output: IndexOutput;
   private readonly options: FileOptions;
+  private readonly leaf = new BlockBuilder();
   /** One builder per tree level, starting with the leaf. */
-  private readonly levels = [new BlockBuilder()];
+  private readonly levels = [this.leaf];
   private readonly unwritten = new ByteSink();
   private writtenBytes: number;
   private hasUnlistedTags = false;
   private hasLinks = false;
-  private readonly row = { key: '', index: 0, eventsBefore: 0, count: 0, postings: new ByteSink() };
+  /** The kind of the last key. */
+  private kind: Kind;
+  /** The last row. While it `isOutdated`, the leaf has the numbers of its first posting. */
+  private readonly row = { index: 0, eventsBefore: 0, count: 0, isOutdated: false };
+  /** The last key of the leaf that {@link addLeaf} added last, as an entry. */
+  private previousKey = NO_KEY;
+  private readonly range = { firstKey: '', firstIndex: 0, minIndex: 0, maxIndex: 0 };
 
   constructor(output: IndexOutput, options: FileOptions) {
     this.output = output;
     this.options = options;
     this.writtenBytes = options.start;
     this.plainBytes = options.start;
+    this.kind = kindOf(0, options);
   }
 
-  /** Adds encoded postings. Calls must be ordered by key and then by log index. */
-  add(key: string, source: Uint8Array, { index, count, start, end }: Omit<Row, 'offset'>): void {
-    const { row } = this;
-    const isSameKey = key === row.key;
-    const isFull = row.postings.byteLength + end - start > ROW_BYTES;
+  /** Calls must be ordered by key and then by log index. */
+  add(postings: KeyedPostings): void {
+    const { row, leaf } = this;
+    const { keys, entry, start, end, index, count } = postings;
+    const isSameKey = this.endsWithKey(postings);
     // A link key can have several postings for one record. Cursors find them all only if they share a row.
-    if (!isSameKey || (isFull && !(mayRepeatRecord(key) && new ByteSource(source, start).varint() === row.index))) {
+    const joinsRow =
+      isSameKey &&
+      leaf.rows > 0 &&
+      (leaf.postingBytes + end - start <= ROW_BYTES ||
+        (this.kind.mayRepeatRecord && postings.firstIndex === row.index));
+    const previous = this.kind;
+    this.note(postings, isSameKey);
+    if (joinsRow) {
+      row.count += count;
+      row.isOutdated = true;
+    } else {
       this.finishRow();
+      if (this.endsBefore(postings, isSameKey)) this.finishChild(0, keyAt(keys, entry), previous.compresses);
       row.eventsBefore = isSameKey ? row.eventsBefore + row.count : 0;
-      row.key = key;
-      row.count = 0;
+      row.count = count;
+      leaf.addRow(keys, entry, index, row.eventsBefore, count);
     }
     row.index = index;
-    row.count += count;
-    row.postings.append(source, start, end);
+    leaf.sink.append(postings.bytes, start, end);
+  }
+
+  /** Whether the postings start with the key and the record with which the file ends so far. */
+  endsWithRecord(postings: KeyedPostings): boolean {
+    return postings.firstIndex === this.row.index && this.endsWithKey(postings);
   }
 
   /**
@@ -70,51 +112,84 @@ export class FileWriter {
    */
   addLeaf(leaf: Block): boolean {
     const { row, unwritten } = this;
-    const { stored } = leaf;
-    const firstKey = leaf.key(0);
-    const eventsBefore = firstKey === row.key ? row.eventsBefore + row.count : 0;
-    if (stored === undefined || leaf.row(0).offset !== eventsBefore) return false;
+    const { stored, bytes } = leaf;
+    const postings = new KeyedPostings().atRow(leaf, 0);
+    const isSameKey = this.endsWithKey(postings);
+    if (stored === undefined || leaf.row(0).offset !== (isSameKey ? row.eventsBefore + row.count : 0)) return false;
     this.finishRow();
-    if (this.builder(0).rows > 0) this.finishChild(0, firstKey);
+    if (this.leaf.rows > 0) this.finishChild(0, leaf.key(0), this.kind.compresses);
     const [offset, start] = [this.size, unwritten.byteLength];
     unwritten.append(stored, 0, stored.byteLength);
     appendChecksum(unwritten, start, blockSeed(this.options.seed, offset));
-    this.plainBytes += leaf.bytes.byteLength;
+    this.plainBytes += bytes.byteLength;
+    this.note(postings, isSameKey);
+    for (let at = 1; at < leaf.rows; at++)
+      this.note(postings.atRow(leaf, at), haveSameKey(bytes, leaf.startOf(at - 1), bytes, postings.entry));
     const last = leaf.row(leaf.rows - 1);
-    row.key = leaf.key(leaf.rows - 1);
-    if (firstKey <= UNLISTED_TAGS && UNLISTED_TAGS <= row.key) this.hasUnlistedTags = true;
-    if (firstKey.charCodeAt(0) <= KEY_KINDS.link && KEY_KINDS.link <= row.key.charCodeAt(0))
-      for (let at = 0; at < leaf.rows && !this.hasLinks; at++) if (isLinkKey(leaf.key(at))) this.hasLinks = true;
-    row.eventsBefore = last.offset + last.count;
-    row.count = 0;
-    this.addChild(1, row.key, last.index, offset);
+    row.index = last.index;
+    row.eventsBefore = last.offset;
+    row.count = last.count;
+    this.previousKey = copyOfKey(bytes, postings.entry);
+    this.addChild(1, this.previousKey, last.index, offset);
     return true;
   }
 
-  finish(): TreeLayout {
+  finish(): { readonly layout: TreeLayout; readonly range: FileRange } {
+    const { row, leaf, kind, hasUnlistedTags, hasLinks } = this;
+    const lastKey = keyAt(leaf.rows > 0 ? leaf.lastEntry : this.previousKey, 0);
     this.finishRow();
     let height = 0;
-    for (; height < this.levels.length - 1; height++) if (this.builder(height).rows > 0) this.finishChild(height);
-    const rootOffset = this.finishBlock(height);
+    for (; height < this.levels.length - 1; height++)
+      if (this.builder(height).rows > 0) this.finishChild(height, '', height === 0 && kind.compresses);
+    const rootOffset = this.finishBlock(height, '', height === 0 && kind.compresses);
     this.write();
-    const { writtenBytes: bytes, plainBytes, hasUnlistedTags, hasLinks } = this;
-    return { height, rootOffset, bytes, plainBytes, hasUnlistedTags, hasLinks };
+    return {
+      layout: { height, rootOffset, bytes: this.writtenBytes, plainBytes: this.plainBytes, hasUnlistedTags, hasLinks },
+      range: { ...this.range, lastKey, lastIndex: row.index, lastKeyEvents: row.eventsBefore + row.count },
+    };
   }
 
   private get size(): number {
     return this.writtenBytes + this.unwritten.byteLength;
   }
 
+  private endsWithKey({ keys, entry }: KeyedPostings): boolean {
+    return this.leaf.rows > 0 ? this.leaf.endsWithKey(keys, entry) : haveSameKey(this.previousKey, 0, keys, entry);
+  }
+
+  /** Accounts for postings in what {@link finish} reports. */
+  private note({ keys, entry, start, end, firstIndex, index }: KeyedPostings, isSameKey: boolean): void {
+    const { range } = this;
+    let keyBytes = 0;
+    if (!isSameKey) {
+      const byte = keys[entry + 2] ?? 0;
+      keyBytes = keyEnd(keys, entry) - entry - 2;
+      if (byte !== this.kind.byte) this.kind = kindOf(byte, this.options);
+      if (byte === KEY_KINDS.link) this.hasLinks = true;
+      if (byte === KEY_KINDS.tag && keyBytes === 1) this.hasUnlistedTags = true;
+    }
+    if (this.weightedBytes === 0) {
+      Object.assign(range, { firstKey: keyAt(keys, entry), firstIndex, minIndex: firstIndex });
+      keyBytes = 0;
+    }
+    this.weightedBytes += this.kind.weight * (end - start + keyBytes);
+    if (firstIndex < range.minIndex) range.minIndex = firstIndex;
+    if (index > range.maxIndex) range.maxIndex = index;
+  }
+
   private finishRow(): void {
-    const { key, index, eventsBefore, count, postings } = this.row;
-    if (count === 0) return;
-    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
-    if (isLinkKey(key)) this.hasLinks = true;
-    const leaf = this.builder(0);
-    const sizes = this.options.format === 3 && this.compresses(key) ? COMPRESSED_LEAF_BYTES : LEAF_BYTES;
-    if (endsBefore(leaf, key, postings.byteLength, sizes)) this.finishChild(0, key);
-    leaf.addRow(key, index, eventsBefore, count);
-    postings.moveTo(leaf.sink);
+    const { row } = this;
+    if (row.isOutdated) this.leaf.updateRow(row.index, row.eventsBefore, row.count);
+    row.isOutdated = false;
+  }
+
+  /** Whether the leaf ends before a new row. A large row gets a separate leaf, so that other lookups do not read it. */
+  private endsBefore({ keys, entry, start, end }: KeyedPostings, isSameKey: boolean): boolean {
+    const { byteLength } = this.leaf.sink;
+    const sizes = this.kind.leafBytes;
+    if (byteLength >= sizes.row || (byteLength > 0 && end - start >= LEAF_BYTES.row)) return true;
+    if (byteLength < sizes.unrelated || isSameKey) return false;
+    return byteLength >= sizes.key || !areRelated(keyAt(this.leaf.lastEntry, 0), keyAt(keys, entry));
   }
 
   private builder(level: number): BlockBuilder {
@@ -122,35 +197,26 @@ export class FileWriter {
     return this.levels[level];
   }
 
-  private finishChild(level: number, nextKey = ''): void {
-    const { lastKey, lastIndex } = this.builder(level);
-    this.addChild(level + 1, lastKey, lastIndex, this.finishBlock(level, nextKey));
+  private finishChild(level: number, nextKey = '', mayCompress = false): void {
+    const { lastEntry, lastIndex } = this.builder(level);
+    this.addChild(level + 1, lastEntry, lastIndex, this.finishBlock(level, nextKey, mayCompress));
   }
 
   /** Adds the block that was written last to its parent. */
-  private addChild(level: number, lastKey: string, lastIndex: number, offset: number): void {
+  private addChild(level: number, lastEntry: Buffer, lastIndex: number, offset: number): void {
     const length = this.size - offset;
     const parent = this.builder(level);
     if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level);
-    parent.addRow(lastKey, lastIndex, offset, length);
+    parent.addRow(lastEntry, 0, lastIndex, offset, length);
     if (this.unwritten.byteLength >= WRITE_BYTES) this.write();
   }
 
   /** Returns the block's offset. */
-  private finishBlock(level: number, nextKey = ''): number {
+  private finishBlock(level: number, nextKey: string, mayCompress: boolean): number {
     const offset = this.size;
-    const builder = this.builder(level);
-    const mayCompress = level === 0 && this.compresses(builder.lastKey);
-    this.plainBytes += builder.finish(this.unwritten, blockSeed(this.options.seed, offset), nextKey, mayCompress);
+    const seed = blockSeed(this.options.seed, offset);
+    this.plainBytes += this.builder(level).finish(this.unwritten, seed, nextKey, mayCompress);
     return offset;
-  }
-
-  /** Idempotency keys are hashes, which gain little from compression. Every keyed append looks one up in each run. */
-  private compresses(key: string): boolean {
-    const { compresses, format } = this.options;
-    // Only purges read back references.
-    if (key.charCodeAt(0) === KEY_KINDS.backReference) return true;
-    return compresses && (format === 2 ? holdsCopies(key) : key.charCodeAt(0) !== KEY_KINDS.idempotency);
   }
 
   private write(): void {
@@ -160,14 +226,17 @@ export class FileWriter {
   }
 }
 
-/** A large row gets a separate leaf, so that lookups of its neighbors do not read it. */
-function endsBefore(
-  { sink: { byteLength }, lastKey }: BlockBuilder,
-  key: string,
-  rowBytes: number,
-  sizes: typeof LEAF_BYTES,
-): boolean {
-  if (byteLength >= sizes.row || (byteLength > 0 && rowBytes >= LEAF_BYTES.row)) return true;
-  if (byteLength < sizes.unrelated || key === lastKey) return false;
-  return byteLength >= sizes.key || !areRelated(lastKey, key);
+function kindOf(byte: number, options: FileOptions): Kind {
+  const key = String.fromCharCode(byte);
+  // Idempotency keys are hashes, which gain little from compression. Every keyed append looks one up in each run.
+  const isWorthCompressing = options.format === 2 ? holdsCopies(key) : byte !== KEY_KINDS.idempotency;
+  // Only purges read back references.
+  const compresses = byte === KEY_KINDS.backReference || (options.compresses && isWorthCompressing);
+  return {
+    byte,
+    weight: holdsCopies(key) || byte === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT,
+    mayRepeatRecord: mayRepeatRecord(key),
+    compresses,
+    leafBytes: options.format === 3 && compresses ? COMPRESSED_LEAF_BYTES : LEAF_BYTES,
+  };
 }

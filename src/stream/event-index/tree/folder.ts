@@ -28,8 +28,8 @@ export interface IndexFolder {
   closeFiles(): void;
   /** Registers the check that the scrub runs. It resolves with the fault that it found, if any. */
   onScrub(check: (files: IndexReader) => Promise<string | undefined>): void;
-  /** Runs `mergeRuns` on another thread. Undefined if the disk is simulated. */
-  readonly mergeInThread: ((job: MergeJob, signal: AbortSignal) => Promise<FileEntry[]>) | undefined;
+  /** Runs `mergeRuns` or `flushTable` on another thread. Undefined if the disk is simulated. */
+  readonly writeInThread: ((job: MergeJob | FlushJob, signal: AbortSignal) => Promise<FileEntry[]>) | undefined;
 }
 
 export type IndexReader = Pick<IndexFolder, 'list' | 'read'>;
@@ -83,6 +83,17 @@ export interface RunTarget {
   /** In format 3, a file ends at this uncompressed size. */
   readonly fileBytes: number;
   readonly compresses: boolean;
+}
+
+/** The bytes of a memory table: `count` entries in log order, and the postings that they point at. */
+export interface TableContent {
+  readonly entries: Uint8Array;
+  readonly postings: Uint8Array;
+  readonly count: number;
+}
+
+export interface FlushJob extends RunTarget {
+  readonly table: TableContent;
 }
 
 export interface MergeJob extends RunTarget {

@@ -3,6 +3,7 @@ import { LIMITS, present } from '../../../base/index.js';
 import type { LogTail } from '../../../wire/index.js';
 import type { IndexFormat, IndexPart } from '../keys/posting.js';
 import type { IndexBudget } from './budget.js';
+import { writeSliced } from './flush.js';
 import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
 import { MemoryTable } from './memory-table.js';
 import { mergeRuns } from './merge.js';
@@ -12,7 +13,6 @@ import { PurgePlan } from './purge-plan.js';
 import { coverageOf, type Run } from './run.js';
 import type { RunFile } from './run-file.js';
 import { RunStore } from './run-store.js';
-import { writeRun } from './run-writer.js';
 
 export interface TreeOptions {
   readonly folder: IndexFolder;
@@ -139,15 +139,18 @@ export class IndexTree {
   }
 
   /** Starts a new active table. Must not be called while a record is partly added or another table is frozen. */
-  freeze(): void {
+  freeze(isBuilding = false): void {
     this.frozen = this.active;
     this.frozen.shapes().write(this.frozen, this.frozen);
-    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), this.format);
+    // The tables of a build are all alike, and growing one would copy it several times.
+    const like = isBuilding ? this.frozen : undefined;
+    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), this.format, like);
   }
 
-  /** Replaces the frozen table with a run. */
-  async flush(compresses: boolean): Promise<void> {
-    const run = await this.createFrom(present(this.frozen, 'no frozen table'), { compresses, isStaged: false });
+  /** Replaces the frozen table with a run. With `inThread`, the next table can be filled on another core meanwhile. */
+  async flush(compresses: boolean, inThread = false): Promise<void> {
+    const table = present(this.frozen, 'no frozen table');
+    const run = await this.createFrom(table, { compresses, isStaged: false, inThread });
     this.runs = [...this.runs, run];
     this.frozen = undefined;
   }
@@ -310,13 +313,13 @@ export class IndexTree {
   ): Promise<FileEntry[]> {
     const { folder, budget } = this.options;
     if (signal.aborted) throw new IndexFault('unavailable', 'the merge was stopped');
-    const inThread = bytes >= THREAD_MERGE_BYTES && !isAwaited ? folder.mergeInThread : undefined;
+    const inThread = bytes >= THREAD_MERGE_BYTES && !isAwaited ? folder.writeInThread : undefined;
     return await (inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices));
   }
 
   private createFrom(
     table: MemoryTable,
-    { compresses, isStaged }: { readonly compresses: boolean; readonly isStaged: boolean },
+    { compresses, isStaged, inThread }: { compresses: boolean; isStaged: boolean; inThread?: boolean },
     slices: TimeSlices = this.options.budget.slices,
   ): Promise<Run> {
     const coverage = coverageOf({
@@ -325,16 +328,17 @@ export class IndexTree {
       omitsTagNames: table.tagNames?.isFull,
     });
     const header = { ...coverage, isStaged, awaitsCompression: !compresses };
-    return this.store.create(header, table.memoryBytes, (target) => this.writeTable(table, target, slices));
+    const { writeInThread } = this.options.folder;
+    return this.store.create(header, table.memoryBytes, (target) => {
+      const write = (): Promise<FileEntry[]> => this.writeTable(table, target, slices);
+      if (!inThread || writeInThread === undefined || table.memoryBytes < THREAD_MERGE_BYTES) return write();
+      // A build must finish even if no thread can start. An error of the disk will occur again.
+      return writeInThread({ ...target, table: table.content }, new AbortController().signal).catch(write);
+    });
   }
 
   private writeTable(table: MemoryTable, target: RunTarget, slices: TimeSlices): Promise<FileEntry[]> {
-    return writeRun(this.options.folder, target, async (writer) => {
-      for (const _ of table.writing(writer)) {
-        if (writer.mustDrain) await writer.drain();
-        if (slices.isDue) await slices.next();
-      }
-    });
+    return writeSliced(this.options.folder, target, (writer) => table.writing(writer), slices);
   }
 
   /** Puts a run in the place of the first of the replaced runs, and deletes them. */

@@ -10,7 +10,6 @@ import {
   type KeyCursor,
   type KeySummary,
   type PostingVisitor,
-  postingExtent,
   readPosting,
   type Span,
   writeRecordPosting,
@@ -22,16 +21,9 @@ import { addSingleEvent } from '../keys/single-event-keys.js';
 import { addSnapshotKey } from '../keys/snapshot-keys.js';
 import { TagNames } from '../keys/tag-names.js';
 import { addBackReference } from './back-references.js';
-import {
-  compareKeyAt,
-  hasKeyAt,
-  insertEntry,
-  keyAt,
-  keyEnd,
-  lowerBound,
-  mergeEntries,
-  sortEntries,
-} from './entries.js';
+import { compareKeyAt, insertEntry, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
+import { writingEntries } from './flush.js';
+import type { TableContent } from './folder.js';
 import type { RunWriter } from './run-writer.js';
 
 /** The memory per entry for its offset and the sort arrays. */
@@ -39,8 +31,8 @@ const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 32;
 const RECENT_ENTRIES = 256;
+const RESERVED_SHARE = 1.125;
 const POSTINGS_AT_ONCE = 1024;
-const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
 /**
  * The newest part of an index, held in memory like an LSM tree's memtable. A record is covered once `tail` has reached
@@ -59,8 +51,8 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   hasLinks = false;
   private readonly ownShapes = new Shapes();
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
-  private readonly entries = new ByteSink();
-  private readonly postings = new ByteSink();
+  private readonly entries: ByteSink;
+  private readonly postings: ByteSink;
   private lastPosting = 0;
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
@@ -73,8 +65,10 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   private bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
 
-  /** Starts a table for the records after `tail`. */
-  constructor(tail: LogTail, purgedThrough: number, format: IndexFormat) {
+  /** Starts a table for the records after `tail`. It reserves a little more memory than the table `like` uses. */
+  constructor(tail: LogTail, purgedThrough: number, format: IndexFormat, like?: MemoryTable) {
+    this.entries = new ByteSink(like && Math.ceil(RESERVED_SHARE * like.entries.byteLength));
+    this.postings = new ByteSink(like && Math.ceil(RESERVED_SHARE * like.postings.byteLength));
     this.format = format;
     this.tagNames = format === 2 ? undefined : new TagNames();
     this.after = tail.index;
@@ -134,18 +128,23 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
       visit(keyAt(this.bytes, entry), this.postingBytes, this.postingStart(entry));
   }
 
-  open(key: string): ByteSink {
+  open(key: string, second = '', third = ''): ByteSink {
     this.lastPosting = this.postings.byteLength;
-    this.repeat(key);
+    this.repeat(key, second, third);
     return this.postings;
   }
 
-  repeat(key: string): void {
+  repeat(key: string, second = '', third = ''): void {
     const { entries } = this;
-    if (key === UNLISTED_TAGS) this.hasUnlistedTags = true;
+    const length = key.length + second.length + third.length;
+    if (length === UNLISTED_TAGS.length && key === UNLISTED_TAGS) this.hasUnlistedTags = true;
     this.offsets.push(entries.byteLength);
-    entries.uint16(key.length);
+    entries.uint16(length);
     entries.latin1(key);
+    if (length > key.length) {
+      entries.latin1(second);
+      entries.latin1(third);
+    }
     entries.uint32(this.lastPosting);
   }
 
@@ -157,21 +156,13 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     return this.ownShapes;
   }
 
-  *writing(writer: RunWriter): Work<void> {
-    const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
-    const { bytes, postingBytes } = this;
-    let key = '';
-    let written = 0;
-    for (const entry of entries) {
-      if (!hasKeyAt(bytes, entry, key)) key = keyAt(bytes, entry);
-      const start = this.postingStart(entry);
-      const extent = postingExtent(postingBytes, start);
-      writer.add(key, postingBytes, extent);
-      written += ENTRY_OVERHEAD_BYTES + extent.end - start;
-      if (written < WRITTEN_BYTES_AT_ONCE) continue;
-      written = 0;
-      yield;
-    }
+  /** Valid until the next record is added. */
+  get content(): TableContent {
+    return { entries: this.entries.bytes, postings: this.postings.bytes, count: this.postingCount };
+  }
+
+  writing(writer: RunWriter): Work<void> {
+    return writingEntries(this.content, this.sort(Number.POSITIVE_INFINITY), writer);
   }
 
   cursor(): KeyCursor {
@@ -236,7 +227,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   }
 
   /** Sorts the entries that are in no group, and merges them with the groups less than `ratio` times as long. */
-  private sort(ratio: number): readonly Uint32Array[] {
+  private sort(ratio: number): Uint32Array {
     const { groups, offsets, recent } = this;
     let group: Uint32Array = new Uint32Array(offsets.slice(this.groupedCount + recent.length));
     this.refreshViews();
@@ -249,13 +240,13 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     groups.push(group);
     this.groupedCount = offsets.length;
     this.lists = [...groups, recent];
-    return groups;
+    return group;
   }
 
   /** A sink moves to a larger buffer when it is full. */
   private refreshViews(): void {
     const { entries, postings } = this;
-    if (entries.capacityBytes !== this.bytes.length) this.bytes = Buffer.from(entries.bytes.buffer);
-    if (postings.capacityBytes !== this.postingBytes.length) this.postingBytes = Buffer.from(postings.bytes.buffer);
+    if (entries.memory.length !== this.bytes.length) this.bytes = Buffer.from(entries.bytes.buffer);
+    if (postings.memory.length !== this.postingBytes.length) this.postingBytes = Buffer.from(postings.bytes.buffer);
   }
 }

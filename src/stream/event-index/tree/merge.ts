@@ -2,17 +2,16 @@ import type { TimeSlices } from '../../../async/index.js';
 import { present } from '../../../base/index.js';
 import { UNSLICED } from '../../ports.js';
 import { type Posting, readPosting } from '../keys/posting.js';
-import type { Block, Row } from './block.js';
+import type { Block } from './block.js';
+import { compareEntries } from './entries.js';
 import type { FileEntry, IndexFolder, MergeJob } from './folder.js';
+import { KeyedPostings } from './keyed-postings.js';
 import { purged } from './purge.js';
 import { RunFile, type RunSource } from './run-file.js';
 import { type RunWriter, writeRun } from './run-writer.js';
 
 /** The leaves from one read. */
-interface Chunk {
-  readonly leaves: Iterator<Block, void>;
-  readonly mayHaveExpired: boolean;
-}
+type Chunk = Iterator<Block, void>;
 
 interface Input {
   /** The position of the run among the inputs. */
@@ -21,7 +20,8 @@ interface Input {
   readonly chunk: Chunk;
   leaf: Block;
   at: number;
-  key: string;
+  /** The row at `at`. */
+  readonly row: KeyedPostings;
 }
 
 /** Merges the files of runs, without the postings that retention or the job's purge has removed. */
@@ -40,13 +40,13 @@ export function mergeRuns(
 async function mergeLeaves(folder: RunSource, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const inputs: Input[] = [];
   for (const [rank, files] of job.inputs.entries())
-    enqueue(inputs, await nextChunk({ rank, chunks: chunksOf(folder, files, job) }));
+    enqueue(inputs, await nextChunk({ rank, chunks: chunksOf(folder, files) }));
   for (let input = inputs.pop(); input !== undefined; input = inputs.pop()) {
-    const { key, leaf } = input;
-    if (input.chunk.mayHaveExpired) copyPostings(key, leaf, leaf.row(input.at), writer, job);
-    else writer.add(key, leaf.bytes, leaf.row(input.at));
+    const { row, leaf } = input;
+    if (row.firstIndex <= job.removedThrough) copyPostings(leaf, input.at, writer, job);
+    else writer.add(row);
     if (++input.at < leaf.rows) {
-      input.key = leaf.key(input.at);
+      row.atRow(leaf, input.at);
       enqueue(inputs, input);
       continue;
     }
@@ -56,24 +56,29 @@ async function mergeLeaves(folder: RunSource, writer: RunWriter, job: MergeJob, 
   }
 }
 
-/** Keeps the input with the next row last. For equal keys the older run wins, which keeps postings in log order. */
+/** Keeps the input with the next row last. */
 function enqueue(inputs: Input[], input: Input | undefined): void {
   if (input === undefined) return;
-  let at = inputs.length;
-  for (; at > 0; at--) {
-    const other = inputs[at - 1] as Input;
-    if (other.rank < input.rank ? input.key < other.key : input.key <= other.key) break;
-    inputs[at] = other;
+  let low = 0;
+  // The first probe is the last input, because a run often has several rows in a row.
+  for (let high = inputs.length, probe = high - 1; low < high; probe = (low + high) >>> 1) {
+    if (precedes(input, inputs[probe] as Input)) low = probe + 1;
+    else high = probe;
   }
-  inputs[at] = input;
+  for (let at = inputs.length; at > low; at--) inputs[at] = inputs[at - 1] as Input;
+  inputs[low] = input;
 }
 
-async function* chunksOf(folder: RunSource, files: readonly FileEntry[], job: MergeJob): AsyncGenerator<Chunk, void> {
+/** For equal keys the older run wins, which keeps postings in log order. */
+function precedes({ row, rank }: Input, other: Input): boolean {
+  return (compareEntries(row.keys, row.entry, other.row.keys, other.row.entry) || rank - other.rank) < 0;
+}
+
+async function* chunksOf(folder: RunSource, files: readonly FileEntry[]): AsyncGenerator<Chunk, void> {
   for (const entry of files) {
     const file = new RunFile(folder, entry);
-    const mayHaveExpired = entry.minIndex <= job.removedThrough;
     for await (const chunk of file.leafChunks()) {
-      yield { leaves: file.leavesIn(chunk), mayHaveExpired };
+      yield file.leavesIn(chunk);
       file.freeChunks();
     }
   }
@@ -86,7 +91,7 @@ async function* chunksOf(folder: RunSource, files: readonly FileEntry[], job: Me
 async function purgeLeaves(file: RunFile, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
   const copy = (leaf: Block, isIntact: boolean): void => {
     if (isIntact && writer.addLeaf(leaf)) return;
-    for (let at = 0; at < leaf.rows; at++) copyPostings(leaf.key(at), leaf, leaf.row(at), writer, job);
+    for (let at = 0; at < leaf.rows; at++) copyPostings(leaf, at, writer, job);
   };
   let previous: { readonly leaf: Block; readonly isKept: boolean } | undefined;
   for await (const leaf of file.leaves()) {
@@ -113,31 +118,28 @@ function keepsAll(leaf: Block, job: MergeJob): boolean {
 
 async function nextChunk({ rank, chunks }: Pick<Input, 'rank' | 'chunks'>): Promise<Input | undefined> {
   const chunk = (await chunks.next()).value;
-  const leaf = chunk?.leaves.next().value;
-  return chunk && leaf ? { rank, chunks, chunk, leaf, at: 0, key: leaf.key(0) } : undefined;
+  const leaf = chunk?.next().value;
+  return chunk && leaf ? { rank, chunks, chunk, leaf, at: 0, row: new KeyedPostings().atRow(leaf, 0) } : undefined;
 }
 
 /** Returns false at the end of the input's chunk. */
 function enterNextLeaf(input: Input): boolean {
-  const { done, value: leaf } = input.chunk.leaves.next();
+  const { done, value: leaf } = input.chunk.next();
   if (done === true) return false;
   input.leaf = leaf;
   input.at = 0;
-  input.key = leaf.key(0);
+  input.row.atRow(leaf, 0);
   return true;
 }
 
-function copyPostings(key: string, leaf: Block, row: Row, writer: RunWriter, job: MergeJob): void {
-  for (let start = row.start; start < row.end; ) {
+function copyPostings(leaf: Block, at: number, writer: RunWriter, job: MergeJob): void {
+  const [key, postings] = [leaf.key(at), new KeyedPostings().atRow(leaf, at)];
+  for (let { start, end } = postings; start < end; ) {
     const posting = readPosting(key, leaf.bytes, start);
-    const { index, count, end } = posting;
     const rest = restOf(posting, job);
-    if (rest === undefined) writer.add(key, leaf.bytes, { index, count, start, end });
-    else if (rest.byteLength > 0) {
-      const bytes = Buffer.from(rest);
-      writer.add(key, bytes, { index, count: readPosting(key, bytes, 0).count, start: 0, end: bytes.byteLength });
-    }
-    start = end;
+    if (rest === undefined) writer.add(postings.atPosting(leaf.bytes, start));
+    else if (rest.byteLength > 0) writer.add(postings.atPosting(Buffer.from(rest), 0));
+    start = posting.end;
   }
 }
 

@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { holdsCopies, KEY_KINDS } from '../keys/keys.js';
-import type { Block, Row } from './block.js';
+import { ByteSink } from '../../../base/index.js';
+import type { Block } from './block.js';
 import { FileWriter } from './file-writer.js';
-import type { FileEntry, FileRange, IndexFolder, RunTarget } from './folder.js';
+import type { FileEntry, IndexFolder, RunTarget } from './folder.js';
+import type { KeyedPostings } from './keyed-postings.js';
 import { encodeHeader, HEADER_BYTES, seedOf, soleEntry } from './run.js';
 
 /** Receives the postings of a run, in order. */
@@ -12,12 +12,6 @@ export interface RunWriter extends Pick<FileWriter, 'add' | 'addLeaf'> {
   readonly mustDrain: boolean;
   drain(): Promise<void>;
 }
-
-/**
- * Lists of ids count this many times toward the size of a file. They are dense, and one event is in several of them, so
- * they would otherwise dominate the cost of a purge.
- */
-const ID_LIST_WEIGHT = 8;
 
 /** Writes and fsyncs the files of a run, except for its manifest. */
 export async function writeRun(
@@ -40,7 +34,7 @@ export async function writeRun(
       mustDrain: false,
       drain: async () => undefined,
     });
-    const layout = file.finish();
+    const { layout } = file.finish();
     output.write(encodeHeader({ ...coverage, ...layout, format: 2 }), 0);
     files.push(soleEntry(coverage, layout));
   });
@@ -51,8 +45,6 @@ interface OpenFile {
   readonly name: string;
   readonly seed: number;
   readonly writer: FileWriter;
-  readonly range: { -readonly [Field in keyof FileRange]: FileRange[Field] };
-  weightedBytes: number;
 }
 
 /** Splits postings into files. No file refers to a key or a count of another, so each can be replaced alone. */
@@ -70,26 +62,17 @@ class SplitWriter implements RunWriter {
     this.target = target;
   }
 
-  add(key: string, source: Uint8Array, row: Omit<Row, 'offset'>): void {
-    const firstIndex = new ByteSource(source, row.start).varint();
-    if (this.file !== undefined && this.file.weightedBytes >= this.target.fileBytes) {
-      // The postings that a link key has for one record must stay together.
-      const { lastKey, lastIndex } = this.file.range;
-      if (key !== lastKey || firstIndex !== lastIndex) this.finishFile();
-    }
-    this.file ??= this.startFile(key, firstIndex);
-    this.file.writer.add(key, source, row);
-    noteRow(this.file, key, firstIndex, row);
+  add(postings: KeyedPostings): void {
+    const writer = this.file?.writer;
+    // The postings that a link key has for one record must stay together.
+    if (writer !== undefined && writer.weightedBytes >= this.target.fileBytes && !writer.endsWithRecord(postings))
+      this.finishFile();
+    this.file ??= this.startFile();
+    this.file.writer.add(postings);
   }
 
   addLeaf(leaf: Block): boolean {
-    const { file } = this;
-    if (file === undefined || !file.writer.addLeaf(leaf)) return false;
-    for (let at = 0; at < leaf.rows; at++) {
-      const row = leaf.row(at);
-      noteRow(file, leaf.key(at), new ByteSource(leaf.bytes, row.start).varint(), row);
-    }
-    return true;
+    return this.file?.writer.addLeaf(leaf) === true;
   }
 
   get mustDrain(): boolean {
@@ -114,40 +97,19 @@ class SplitWriter implements RunWriter {
     return this.files;
   }
 
-  private startFile(key: string, index: number): OpenFile {
+  private startFile(): OpenFile {
     const { output, coverage, compresses } = this.target;
     const name = `${output}${this.files.length}.part`;
     const seed = crc32(name, seedOf(coverage));
     const write = (bytes: Uint8Array): void => this.content.append(bytes, 0, bytes.byteLength);
-    const writer = new FileWriter({ write }, { format: 3, seed, start: 0, compresses });
-    const range = {
-      firstKey: key,
-      firstIndex: index,
-      lastKey: key,
-      lastIndex: index,
-      lastKeyEvents: 0,
-      minIndex: index,
-      maxIndex: index,
-    };
-    return { name, seed, writer, range, weightedBytes: 0 };
+    return { name, seed, writer: new FileWriter({ write }, { format: 3, seed, start: 0, compresses }) };
   }
 
   private finishFile(): void {
     if (this.file === undefined) return;
-    const { name, seed, writer, range } = this.file;
-    this.files.push({ name, seed, ...writer.finish(), ...range });
+    const { name, seed, writer } = this.file;
+    const { layout, range } = writer.finish();
+    this.files.push({ name, seed, ...layout, ...range });
     this.file = undefined;
   }
-}
-
-function noteRow(file: OpenFile, key: string, firstIndex: number, row: Omit<Row, 'offset'>): void {
-  const { range } = file;
-  const isSameKey = key === range.lastKey;
-  const weight = holdsCopies(key) || key.charCodeAt(0) === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT;
-  file.weightedBytes += weight * (row.end - row.start + (isSameKey ? 0 : key.length));
-  range.lastKeyEvents = row.count + (isSameKey ? range.lastKeyEvents : 0);
-  range.lastKey = key;
-  range.lastIndex = row.index;
-  range.minIndex = Math.min(range.minIndex, firstIndex);
-  range.maxIndex = Math.max(range.maxIndex, row.index);
 }

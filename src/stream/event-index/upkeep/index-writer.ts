@@ -14,6 +14,11 @@ import type { Run } from '../tree/run.js';
 /** The share of an index that a final merge may rewrite. The newest runs are the smallest, so it covers many. */
 const FINAL_MERGE_SHARE = 1 / 6;
 
+/** Larger tables than a node's let ten million commands fit into `WAITING_RUNS` runs that were merged only once. */
+const TABLE_SCALE = 2;
+/** This many large runs are not merged again, and this many small ones make the writer wait for their merge. */
+const WAITING_RUNS = 32;
+
 export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 'recovered'> {
   readonly indexFolder: IndexFolder;
   readonly purge?: { readonly through: number } | undefined;
@@ -30,6 +35,8 @@ export class IndexWriter {
   private readonly budget = new IndexBudget(systemClock);
   private readonly closing = new AbortController();
   private tree: IndexTree | undefined;
+  /** Neither promise rejects. */
+  private flushing: Promise<void> | undefined;
   private merging: Promise<void> | undefined;
   private failure: unknown;
 
@@ -50,7 +57,7 @@ export class IndexWriter {
           linked = await this.linkedBy(first);
         }
         at = await runSliced(this.budget.slices, this.adding(tree, records, at, linked));
-        if (this.isFull(tree)) await this.flush(tree);
+        if (this.isFull(tree)) await this.startFlush(tree, true);
       }
     });
   }
@@ -68,7 +75,10 @@ export class IndexWriter {
   /** Stores the last records, unless they are so few that a node indexes them at once. Call {@link close} next. */
   finish(): Promise<void> {
     return this.attempt(async (tree) => {
-      if (tree.active.logBytes >= LIMITS.indexSmallBytes) await this.flush(tree);
+      if (tree.active.logBytes >= LIMITS.indexSmallBytes) await this.startFlush(tree, tree.parts.length > 1);
+      await this.flushing;
+      // A node with too many runs would delay its first writes.
+      if (tree.runs.length >= LIMITS.indexRuns) await this.merging;
     });
   }
 
@@ -93,6 +103,7 @@ export class IndexWriter {
   /** Abandons a running merge, which the node can repeat while it serves. */
   async close(): Promise<void> {
     this.closing.abort();
+    await this.flushing;
     await this.merging;
     this.tree?.close();
   }
@@ -102,6 +113,7 @@ export class IndexWriter {
       if (this.failure !== undefined) throw this.failure;
       this.tree ??= await this.load();
       await step(this.tree);
+      if (this.failure !== undefined) throw this.failure;
     } catch (error) {
       this.failure = error;
       if (!(error instanceof IndexFault || error instanceof FlotillaError)) throw error;
@@ -141,17 +153,25 @@ export class IndexWriter {
   }
 
   private isFull({ active }: IndexTree): boolean {
-    return Math.max(active.memoryBytes, active.logBytes) >= tableBytesOf(this.log.indexFolder);
+    return Math.max(active.memoryBytes, active.logBytes) >= TABLE_SCALE * tableBytesOf(this.log.indexFolder);
   }
 
-  private async flush(tree: IndexTree): Promise<void> {
-    tree.freeze();
-    await tree.flush(false);
-    this.merging ??= this.merge(tree).finally(() => {
-      this.merging = undefined;
-    });
-    // A node with too many runs would delay its first writes.
-    if (tree.runs.length >= LIMITS.indexRuns * (2 / 3)) await this.merging;
+  /** Waits for the previous flush, so that at most two tables are in memory. */
+  private async startFlush(tree: IndexTree, inThread: boolean): Promise<void> {
+    await this.flushing;
+    if (tree.runs.filter((run) => !isLarge(run)).length >= WAITING_RUNS) await this.merging;
+    if (this.failure !== undefined) throw this.failure;
+    tree.freeze(inThread);
+    this.flushing = tree.flush(false, inThread).then(
+      () => {
+        this.merging ??= this.merge(tree).finally(() => {
+          this.merging = undefined;
+        });
+      },
+      (error: unknown) => {
+        this.failure = error;
+      },
+    );
   }
 
   /** With `finalBytes`, it merges thoroughly, but at most that much at a time. Never rejects. */
@@ -159,7 +179,8 @@ export class IndexWriter {
     const removedThrough = this.begin.index;
     const isBuilding = finalBytes === undefined;
     const isAllowed = (inputs: readonly Run[]): boolean =>
-      (isBuilding || plainBytesOf(inputs) <= finalBytes) && this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
+      (isBuilding ? mayMergeEarly(inputs) : plainBytesOf(inputs) <= finalBytes) &&
+      this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
     try {
       for (;;) {
         const inputs = tree.planMerge({ removedThrough, isQuiet: !isBuilding, isBuilding, isAllowed });
@@ -170,4 +191,14 @@ export class IndexWriter {
       if (!(error instanceof IndexFault)) this.failure = error;
     }
   }
+}
+
+function isLarge({ plainBytes }: Run): boolean {
+  return plainBytes > LIMITS.indexLargeMergeBytes;
+}
+
+/** A node can merge large runs while it serves, so that need not add to the downtime. */
+function mayMergeEarly(inputs: readonly Run[]): boolean {
+  const large = inputs.filter(isLarge).length;
+  return large === 0 || large >= WAITING_RUNS;
 }

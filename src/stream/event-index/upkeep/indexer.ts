@@ -34,6 +34,8 @@ export class Indexer implements BudgetUser {
   /** The size of the records that are applied but not yet indexed. */
   private debtBytes: number;
   private readonly seen: { appliedBytes: number; beginIndex: number };
+  /** Small after a read has met an erasure that is not applied yet, because a new replica retries that for minutes. */
+  private readBytes = Number.POSITIVE_INFINITY;
   private isFlushDue = false;
   /** The log index of the last erasure whose purge has started. */
   private purgingThrough = 0;
@@ -235,6 +237,12 @@ export class Indexer implements BudgetUser {
     return tree.bytesSpanning(begin.index) > LIMITS.reclaimedBytesMin + 2 * storedBytes;
   }
 
+  /** A build flushes on another thread, unless its merges fall behind and need that core. */
+  private flush(tree: IndexTree): Promise<void> {
+    const inThread = this.status.builds.has('build') && tree.runs.length < LIMITS.indexRuns * (2 / 3);
+    return tree.flush(this.compactor.isQuiet, inThread);
+  }
+
   /** Starts the tasks that are due. */
   startDueTasks(): void {
     this.upgradeTable();
@@ -248,10 +256,9 @@ export class Indexer implements BudgetUser {
     }
     if (tree !== undefined && !tree.frozen && !tasks.has('update') && (this.isFlushDue || this.isFull(tree))) {
       this.isFlushDue = false;
-      if (tree.tail.index > tree.active.after) tree.freeze();
+      if (tree.tail.index > tree.active.after) tree.freeze(this.status.builds.has('build'));
     }
-    if (tree?.frozen !== undefined)
-      void this.tasks.start('flush', () => budget.flushes.run(() => tree.flush(this.compactor.isQuiet)));
+    if (tree?.frozen !== undefined) void this.tasks.start('flush', () => budget.flushes.run(() => this.flush(tree)));
     if (tree !== undefined) this.compactor.startIfDue(tree);
     if (this.isBehind && this.canUpdate) void this.update();
     const { rebuilder, rebuilding, builds } = this.status;
@@ -339,7 +346,9 @@ export class Indexer implements BudgetUser {
   private async extend(tree: IndexTree): Promise<void> {
     const { log, budget } = this.options;
     if (budget.slices.isDue) await budget.slices.next();
-    const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, 4 * this.smallBytes);
+    const maxBytes = Math.min(this.readBytes, 4 * this.smallBytes);
+    const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, maxBytes);
+    this.readBytes = 8 * maxBytes;
     const linkAt = records.findIndex(({ kind }) => kind === 'tag-links');
     // A link record needs further reads, so it is added alone.
     const link = linkAt === 0 ? records[0] : undefined;
@@ -370,6 +379,7 @@ export class Indexer implements BudgetUser {
     else if (error instanceof FlotillaError && error.code === 'NO_LEADER') {
       // The replica is catching up with an erasure, which needs no warning.
       indexing.pause(error.message, ERASURE_PAUSE_MS);
+      this.readBytes = 1;
     } else if (error instanceof IndexFault || error instanceof FlotillaError) {
       const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
       if (!isOvertaken) indexing.afterFailure(error);

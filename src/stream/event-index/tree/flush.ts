@@ -1,0 +1,59 @@
+import type { TimeSlices } from '../../../async/index.js';
+import { uint32At, type Work } from '../../../base/index.js';
+import { UNSLICED } from '../../ports.js';
+import { keyEnd, sortEntries } from './entries.js';
+import type { FileEntry, FlushJob, IndexFolder, RunTarget, TableContent } from './folder.js';
+import { KeyedPostings } from './keyed-postings.js';
+import { type RunWriter, writeRun } from './run-writer.js';
+
+/** The size of an entry's value, which is the offset of its posting. */
+const VALUE_BYTES = 4;
+/** The work for one entry is about that for this many bytes. */
+const ENTRY_WORK_BYTES = 48;
+const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
+
+/** Sorts and writes a memory table that another thread has filled. */
+export function flushTable(folder: Pick<IndexFolder, 'write'>, job: FlushJob): Promise<FileEntry[]> {
+  const { table } = job;
+  const entries = new Uint32Array(table.count);
+  for (let at = 1; at < entries.length; at++) entries[at] = keyEnd(table.entries, entries[at - 1] ?? 0) + VALUE_BYTES;
+  sortEntries(table.entries, entries);
+  return writeSliced(folder, job, (writer) => writingEntries(table, entries, writer), UNSLICED);
+}
+
+export function writeSliced(
+  folder: Pick<IndexFolder, 'write'>,
+  target: RunTarget,
+  writing: (writer: RunWriter) => Work<void>,
+  slices: TimeSlices,
+): Promise<FileEntry[]> {
+  return writeRun(folder, target, async (writer) => {
+    for (const _ of writing(writer)) {
+      if (writer.mustDrain) await writer.drain();
+      if (slices.isDue) await slices.next();
+    }
+  });
+}
+
+export function* writingEntries(table: TableContent, sorted: Uint32Array, writer: RunWriter): Work<void> {
+  const postings = new KeyedPostings();
+  postings.keys = bufferOf(table.entries);
+  postings.bytes = bufferOf(table.postings);
+  for (let at = 0; at < sorted.length; yield) at = writeSome(postings, sorted, at, writer);
+}
+
+/** Returns the position at which to continue. */
+function writeSome(postings: KeyedPostings, sorted: Uint32Array, from: number, writer: RunWriter): number {
+  const { keys, bytes } = postings;
+  let at = from;
+  for (let work = 0; at < sorted.length && work < WRITTEN_BYTES_AT_ONCE; at++) {
+    postings.entry = sorted[at] ?? 0;
+    writer.add(postings.atPosting(bytes, uint32At(keys, keyEnd(keys, postings.entry))));
+    work += ENTRY_WORK_BYTES + postings.end - postings.start;
+  }
+  return at;
+}
+
+function bufferOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, byteLength);
+}
