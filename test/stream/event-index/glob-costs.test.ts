@@ -134,6 +134,43 @@ test('a glob that matches all events of a few hundred names reads few of their c
   assert.ok(bulk.files.reads < 200, `read ${bulk.files.reads} blocks`);
 });
 
+/** Reads globs from a stream of invoices, and returns the index blocks and the events of the log that each took. */
+async function invoiceCosts(count: number, paidShare: number, globs: readonly string[]): Promise<number[][]> {
+  const nameAt = (at: number) =>
+    `/invoices/day${Math.floor(at / 400)}-${at % 400}/${at % 10 < 10 * paidShare ? 'paid' : 'issued'}`;
+  const invoices = await filled((at) => ({ namespace: nameAt(at), data: Buffer.alloc(1000) }), 2 ** 22, count);
+  await invoices.cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  await readWith(invoices.stream, { filter: { tags: ['opens the index'] } });
+  const reads = mock.method(invoices.stream.group, 'read');
+  const costs: number[][] = [];
+  for (const glob of globs) {
+    invoices.files.reads = 0;
+    reads.mock.resetCalls();
+    const { counters } = await readWith(invoices.stream, { filter: { globs: [glob] } });
+    const query = compileQuery({ globs: [glob] });
+    const expected = Array.from({ length: count }, (_, at) => at + 1);
+    assert.deepEqual(
+      counters,
+      expected.filter((each) => query.namespaces.matches(nameAt(each - 1))),
+    );
+    const records = (await Promise.all(reads.mock.calls.map((call) => call.result ?? []))).flat();
+    costs.push([invoices.files.reads, records.reduce((sum, { eventCount }) => sum + eventCount, 0)]);
+  }
+  return costs;
+}
+
+for (const paidShare of [0, 0.6])
+  test(`a selective prefix is used although a literal is in ${100 - 100 * paidShare}% of the events`, async () => {
+    const globs = ['day7-1?', 'day7-*'].flatMap((day) => [`/invoices/${day}/*`, `/invoices/${day}/issued`]);
+    const small = await invoiceCosts(4000, paidShare, globs);
+    const large = await invoiceCosts(12_000, paidShare, [...globs, '/invoices/day*/issued']);
+    const isSimilar = (cost: number[], base: number[]) => cost.every((count, at) => count <= 1.2 * base[at]);
+    for (const at of [1, 3])
+      assert.ok(isSimilar(large[at], large[at - 1]) && isSimilar(large[at], small[at]), JSON.stringify([small, large]));
+    // A prefix that matches everything costs one scan.
+    assert.ok(isSimilar(large[4], [150, 12_000]), String(large[4]));
+  });
+
 test('tails, conditions and erasures find rare events without a scan', async () => {
   const expected = matching(REFUNDS);
   assert.deepEqual((await cheaply(() => readWith(stream, { filter: REFUNDS, tail: true }))).counters, expected);

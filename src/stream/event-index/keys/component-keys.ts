@@ -105,7 +105,9 @@ const CHARACTER_CLASS = /\[!?.[^\]]*\]/gsu;
 export class ComponentPattern {
   /** The last comes first, because it is usually the rarest. */
   readonly literals: Literal[] = [];
-  /** Whether the glob's literal prefix restricts more than its literal components do, as in `/orders/2024-*`. */
+  /** Whether the glob's literal prefix ends inside a component, as in `/orders/2024-*`. No key covers that part. */
+  readonly hasPartialPrefix: boolean;
+  /** Whether no literal follows such a prefix, which then restricts more than the literal components do. */
   readonly needsPrefix: boolean;
   private readonly depth: number;
   private readonly isRecursive: boolean;
@@ -121,7 +123,8 @@ export class ComponentPattern {
       this.literals.unshift({ ...component, text, at, prefix: componentKeysOf(text, '').join('').slice(0, 5) });
     }
     const rest = texts.slice(texts.findIndex(isWild));
-    this.needsPrefix = /^[^*?]/.test(rest[0] ?? '') && rest.every(isWild);
+    this.hasPartialPrefix = /^[^*?]+[*?]/.test(rest[0] ?? '');
+    this.needsPrefix = this.hasPartialPrefix && rest.every(isWild);
     this.isRecursive = first !== -1;
     this.depth = texts.filter((text) => text !== '**').length;
   }

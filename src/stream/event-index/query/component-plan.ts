@@ -100,6 +100,10 @@ export class ComponentPlan {
     return this.lists.length > 0;
   }
 
+  get hasPartialPrefix(): boolean {
+    return this.lists.some((list) => list.some(({ hasPartialPrefix }) => hasPartialPrefix));
+  }
+
   get needsPrefix(): boolean {
     return this.lists.every((list) => list.some(({ needsPrefix }) => needsPrefix));
   }

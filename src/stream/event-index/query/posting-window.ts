@@ -40,6 +40,8 @@ const UNCOUNTED = 24;
 const COPIES_PER_ID = 8;
 /** Component keys are small, so a limit on keys allows this many times as many of them, or of their events. */
 const COMPONENT_FACTOR = 4;
+/** Reading this share of all events by id costs about as much as a scan. */
+const COMMON_SHARE = 1 / 16;
 /**
  * Payloads are views of blocks. After this many postings, the payloads are copied, so that the window does not retain
  * the blocks.
@@ -142,9 +144,11 @@ export class PostingWindow {
       choice.manyNamesAfter = part.after;
       const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
       if (found === undefined) return await this.addSet(first, cursor, keys);
+      const share = lead === '' && found.events > keys ? found.events / eventsOf(part, this.span) : 0;
+      // Common components do not show that such a prefix is common too. Only its names or a scan can.
+      if (share > COMMON_SHARE && components.hasPartialPrefix) return await this.addSet(first, cursor, keys);
       // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
-      const isDense = lead === '' && found.events > Math.max(keys, eventsOf(part, this.span) / 2);
-      const namesMax = isDense ? 0 : Math.min(names, found.events);
+      const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events);
       const isByName = namesMax > UNCOUNTED && (await hasAtMost(first, namesMax, cursor, this.query.slices));
       return await this.addSet(isByName ? first : setOf(found), cursor, Number.POSITIVE_INFINITY);
     }
