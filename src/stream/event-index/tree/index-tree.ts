@@ -79,7 +79,7 @@ export class IndexTree {
     this.active = new MemoryTable(this.runs.at(-1)?.tail ?? begin, options.logPurgedThrough(), format);
   }
 
-  /** Opens the runs that cover the log from its start and the staged runs, and deletes all other files. */
+  /** Opens the runs that cover the log from its start and the staged runs. Call {@link removeLeftovers} next. */
   static async load(
     options: TreeOptions,
     { begin, purgedThrough, contains, descendsFrom }: LogHistory,
@@ -164,6 +164,11 @@ export class IndexTree {
   async unstage(runs: readonly Run[]): Promise<void> {
     this.staged = this.staged.filter((run) => !runs.includes(run));
     await this.store.remove(runs);
+  }
+
+  /** Deletes the files of no run. Queries need not wait for that, and no new file gets one of their names. */
+  removeLeftovers(): Promise<void> {
+    return this.store.removeUnused(this.store.leftovers.splice(0));
   }
 
   /** Deletes the runs that hold only records up to `removedThrough`. */

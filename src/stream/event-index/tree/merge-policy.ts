@@ -25,19 +25,21 @@ export interface MergeTerms {
   readonly isBuilding?: boolean;
   /** Whether the index was recently queried or updated. */
   readonly isInUse?: boolean;
+  /** Fewer runs are merged if all that are due would exceed this size. */
+  readonly bytesMax?: number;
   /** Whether these runs may be merged now. */
   readonly isAllowed: (inputs: readonly Run[]) => boolean;
 }
 
 /** Chooses the consecutive runs to merge next, if any. */
 export function runsToMerge(all: readonly Run[], terms: MergeTerms): Run[] {
-  const { removedThrough, isBuilding = false, isInUse = false, isAllowed } = terms;
+  const { removedThrough, isBuilding = false, isInUse = false, bytesMax = Number.POSITIVE_INFINITY, isAllowed } = terms;
   const isQuiet = terms.isQuiet && !isBuilding;
   const runs = all.filter(({ tail }) => tail.index > removedThrough);
-  let newerBytes = plainBytesOf(runs);
   for (const [at, { plainBytes }] of runs.slice(0, -1).entries()) {
-    newerBytes -= plainBytes;
-    const inputs = runs.slice(at, at + INPUTS_MAX);
+    const due = runs.slice(at);
+    while (due.length > 1 && plainBytesOf(due) > bytesMax) due.pop();
+    const [inputs, newerBytes] = [due.slice(0, INPUTS_MAX), plainBytesOf(due) - plainBytes];
     const ratio =
       SIZE_RATIOS[isQuiet ? 'quiet' : plainBytes < SMALL_RUN_BYTES ? 'small' : isBuilding ? 'building' : 'busy'];
     const areEnough = inputs.length >= INPUTS_MIN || (isQuiet && plainBytes + newerBytes >= PAIR_BYTES);

@@ -8,7 +8,6 @@ import { type BlockCache, RunFile } from './run-file.js';
 export type RunContent = (target: RunTarget) => Promise<readonly (FileEntry | RunFile)[]>;
 
 const TEMPORARY = '.tmp';
-/** An interrupted merge can leave hundreds of files, and requests wait until they are deleted. */
 const REMOVALS_AT_ONCE = 4;
 
 /**
@@ -20,6 +19,8 @@ export class RunStore {
   readonly used = new Set<string>();
   /** Why {@link load} skipped a run, if it did. */
   corruption: string | undefined;
+  /** The unused `.part` files that {@link load} found. An interrupted merge can leave thousands. */
+  leftovers: string[] = [];
   private readonly folder: IndexFolder;
   private readonly cache: BlockCache;
   /** The prefixes of the files that are being written. */
@@ -32,7 +33,7 @@ export class RunStore {
     this.cache = cache;
   }
 
-  /** Opens all intact runs, keeps those that `choose` returns, and deletes every other file. */
+  /** Opens all intact runs, keeps those that `choose` returns, and deletes all but the {@link leftovers}. */
   async load(choose: (sorted: readonly Run[]) => Promise<Run[]>): Promise<Run[]> {
     const names = await this.folder.list();
     const marks = names.filter((name) => name.endsWith('.purged'));
@@ -45,7 +46,8 @@ export class RunStore {
     for (const name of runs.flatMap(namesOf)) this.used.add(name);
     for (const name of [...names, ...this.used])
       if (name.endsWith('.part')) this.generation = Math.max(this.generation, Number.parseInt(name, 10) || 0);
-    await this.removeUnused(names);
+    this.leftovers = names.filter((name) => name.endsWith('.part') && !this.used.has(name));
+    await this.removeUnused(names.filter((name) => !name.endsWith('.part')));
     return runs;
   }
 

@@ -10,6 +10,8 @@ import type { IndexTasks, Task } from './index-tasks.js';
 const QUIET_TICKS = 2;
 /** Half of the time after which an unused index closes. */
 const UNUSED_TICKS = 5;
+/** After an aborted merge, the size limit grows by `LIMITS.indexLargeMergeBytes` in this time. Merging is faster. */
+const GROWTH_MS = 8000;
 
 /** Merges the runs of an index, more thoroughly while writes are light. */
 export class Compactor {
@@ -25,6 +27,9 @@ export class Compactor {
    * consecutive ticks in which few bytes were indexed.
    */
   private readonly pace = { bytes: 0, quietTicks: 0 };
+  /** When a large merge was last aborted. */
+  private abortedMs = Number.NEGATIVE_INFINITY;
+  private plannedBytesMax = Number.POSITIVE_INFINITY;
 
   constructor(options: EventIndexOptions, tasks: IndexTasks, status: IndexStatus) {
     this.options = options;
@@ -47,6 +52,7 @@ export class Compactor {
     pace.bytes = 0;
     this.unusedTicks++;
     this.isDue ||= pace.quietTicks === QUIET_TICKS || this.unusedTicks === UNUSED_TICKS;
+    this.isDue ||= this.bytesMax > 2 * this.plannedBytesMax;
   }
 
   startIfDue(tree: IndexTree): void {
@@ -61,13 +67,16 @@ export class Compactor {
     const { tasks, status } = this;
     const { log } = this.options;
     this.isDue = false;
+    await tree.removeLeftovers();
     await tree.expire(log.begin.index);
     const isLarge = (inputs: readonly Run[]): boolean => plainBytesOf(inputs) > LIMITS.indexLargeMergeBytes;
     const isAllowed = (inputs: readonly Run[]): boolean =>
       this.options.stored.indexFolder.hasSpaceFor(plainBytesOf(inputs)) &&
       !(isLarge(inputs) && (tasks.has('consolidate') || tasks.has('purge')));
     while (tree === status.tree) {
+      this.plannedBytesMax = this.bytesMax;
       const inputs = tree.planMerge({
+        bytesMax: this.plannedBytesMax,
         removedThrough: log.begin.index,
         isQuiet: this.isQuiet,
         isBuilding: status.builds.has('build'),
@@ -80,8 +89,17 @@ export class Compactor {
     }
   }
 
+  /**
+   * A purge aborts a large merge. If that started again at once, regular erasures could keep it from ever finishing,
+   * and all other large merges from starting. So smaller ones come first.
+   */
+  private get bytesMax(): number {
+    return LIMITS.indexLargeMergeBytes * Math.max(1, (this.options.clock.nowMs() - this.abortedMs) / GROWTH_MS);
+  }
+
   private async consolidate(tree: IndexTree, inputs: readonly Run[]): Promise<void> {
     if (await this.merge('consolidate', tree, inputs)) this.isDue = true;
+    else this.abortedMs = this.options.clock.nowMs();
   }
 
   /** Returns whether it succeeded. A failed merge does not pause indexing; the next flush starts another attempt. */

@@ -112,6 +112,7 @@ export class IndexWriter {
     try {
       if (this.failure !== undefined) throw this.failure;
       this.tree ??= await this.load();
+      await this.tree.removeLeftovers();
       await step(this.tree);
       if (this.failure !== undefined) throw this.failure;
     } catch (error) {
