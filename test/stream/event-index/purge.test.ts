@@ -259,6 +259,26 @@ testFormats('a purge removes expired events that a run still holds', async (form
   assert.deepEqual(await filesWithMarker(files), []);
 });
 
+test('expired events cost a purge only the oldest run, and only once', async () => {
+  const { cluster, stream, files } = await filled((at) => deposit((at * 7919) % 2000), 8192, 10_000);
+  await cluster.advance(IDLE_MS);
+  let through = stream.group.commitIndex + 100;
+  const rewrittenBytes = async (counters: CounterRange[]): Promise<number> => {
+    const before = new Set(files.files.values());
+    await finished(cluster, stream.index.purge({ through: ++through, counters }));
+    return [...files.files.values()].reduce((sum, file) => sum + (before.has(file) ? 0 : file.content.length), 0);
+  };
+  const plain = await rewrittenBytes([[5001, 5001]]);
+  trackPromise(stream.changeSettings({ maxEvents: 9000 }));
+  await cluster.advanceUntil('the log is cut', 60_000, () => stream.group.begin.nextCounter > 500);
+  await cluster.advance(IDLE_MS);
+  await stream.index.query(0, () => undefined);
+  const oldest = stream.index['indexer'].tree?.runs[0]?.bytes ?? 0;
+  const expired = [1, stream.group.begin.nextCounter - 1] as const;
+  const costs = [await rewrittenBytes([expired, [5002, 5002]]), await rewrittenBytes([expired, [5003, 5003]])];
+  assert.ok(costs[0] <= oldest + plain && costs[1] < 2 * plain, `${costs} bytes, against ${plain} and ${oldest}`);
+});
+
 test('a purge rewrites no file for an event that was already a blank when it was indexed', async (t) => {
   const blank = { namespace: ERASED_NAMESPACE, data: new Uint8Array(0) };
   const { cluster, stream } = await filled(deposit, 4096, 600, 3);
