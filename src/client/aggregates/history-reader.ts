@@ -3,7 +3,7 @@ import { FEATURES } from '../../operations/index.js';
 import { askOnce, isTooOld } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { linkSignals } from '../connection/signals.js';
+import { abortable, linkSignals } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { type ReadOptions, requestForAll } from '../read/read-options.js';
@@ -30,6 +30,11 @@ export interface Replayed<State> {
 
 /** Ends a load that is slower than retention, and would therefore never finish. */
 const RESTARTS_MAX = 5;
+/**
+ * How often a load waits for the long replay of another. The second wait covers a replay that has failed. After that,
+ * snapshots probably cannot be saved or used, and loads must not queue without end.
+ */
+const WAITS_MAX = 2;
 
 const UNCONFIRMED = 'an aggregate was read without a majority, so its newest events may be missing';
 
@@ -107,26 +112,36 @@ export class HistoryReader<State> {
     );
   }
 
-  private async readBy(chosen: Selector | undefined, reading: Reading, keepBytes: number): Promise<Replayed<State>> {
+  private async readBy(chosen: Selector | undefined, wanted: Reading, keepBytes: number): Promise<Replayed<State>> {
     const { context, fold } = this;
-    for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
+    let reading = wanted;
+    for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX, waitsLeft = WAITS_MAX; ; ) {
       const selector = chosen ?? this.selector;
       const replay = new Replay(fold, keepBytes, Boolean(context.aggregateCacheBytes));
-      const read = this.fullRead(selector, reading, replay);
+      const read = this.fullRead(selector, reading, replay, waitsLeft > 0);
+      const snapshotRead = read instanceof SnapshotRead ? read : undefined;
       try {
         await this.follow(read, selector, occurredBefore(reading.occurredBeforeMs, replay));
+        if (snapshotRead?.rival !== undefined) {
+          waitsLeft--;
+          await abortable(snapshotRead.rival, reading.signal, 'CANCELLED');
+          // A follower may not have the new snapshot yet.
+          if (reading.consistency === 'local') reading = { ...reading, consistency: 'confirmed' };
+          continue;
+        }
+        if (!this.isCurrent(selector)) continue;
+        const isSound = fold.check(replay.state);
+        const checking = this.checkCompleteness(read, reading);
+        if (checking !== undefined) await checking;
+        if (isSound && snapshotRead !== undefined) await snapshotRead.saveIfDue();
+        context.pool.activeVersion.learnFromRead(read.erasureGeneration);
+        return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
       } catch (error) {
         // The state covers the retained events, so a read that retention has overtaken starts again.
-        if (error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && restartsLeft-- > 0) continue;
-        throw error;
+        if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && restartsLeft-- > 0)) throw error;
+      } finally {
+        snapshotRead?.release();
       }
-      if (!this.isCurrent(selector)) continue;
-      const isSound = fold.check(replay.state);
-      const checking = this.checkCompleteness(read, reading);
-      if (checking !== undefined) await checking;
-      if (isSound && read instanceof SnapshotRead) await read.saveIfDue();
-      context.pool.activeVersion.learnFromRead(read.erasureGeneration);
-      return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
     }
   }
 
@@ -156,12 +171,12 @@ export class HistoryReader<State> {
     return extended(earlier, added, read.endId);
   }
 
-  private fullRead({ filter }: Selector, reading: Reading, replay: Replay<State>): EventRead {
+  private fullRead({ filter, key }: Selector, reading: Reading, replay: Replay<State>, mayWait: boolean): EventRead {
     const { context, snapshots } = this;
     const request = requestForAll(context.stream, filter, reading.consistency);
     if (reading.endAt !== undefined) request.endAt = reading.endAt;
     else if (snapshots !== undefined && reading.occurredBeforeMs === undefined)
-      return new SnapshotRead(context, reading, request, snapshots, replay);
+      return new SnapshotRead(context, reading, request, { snapshots, replay, selectorKey: key, mayWait });
     return new EventRead(context, reading, request);
   }
 

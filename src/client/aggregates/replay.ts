@@ -35,6 +35,12 @@ export class Replay<State> implements Counted<State> {
     this.snapshot = snapshot;
   }
 
+  /** Replaces the kept events with a snapshot of all of them, from which further states are cheap to derive. */
+  summarize(snapshot: StoredSnapshot): void {
+    this.snapshot = snapshot;
+    this.kept.length = 0;
+  }
+
   apply(events: readonly Event[]): void {
     if (this.freeBytes > 0 && this.freeBytes < Number.POSITIVE_INFINITY) this.freeBytes -= memoryOf(events);
     const keeps = this.freeBytes > 0;

@@ -1,5 +1,6 @@
 import type { History } from './history.js';
 import { HistoryCache } from './history-cache.js';
+import { LongReplays } from './long-replays.js';
 
 /** An aggregate after a command's append, for the next command in the queue. */
 export interface Handover {
@@ -26,6 +27,7 @@ export class SharedAggregateState {
   readonly cache: HistoryCache | undefined;
   /** By the name of the aggregate's scope. */
   readonly queues = new Map<string, Queue>();
+  readonly replays = new LongReplays();
   /** The snapshot saves in flight. */
   readonly saves = { running: new Set<string>(), pausedUntilMs: 0 };
   /** When the client last asked an older node for its first retained event. */

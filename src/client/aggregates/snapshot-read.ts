@@ -1,15 +1,36 @@
+import { LIMITS } from '../../base/index.js';
 import { isQuery, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';
+import type { LongReplays, ReplayClaim } from './long-replays.js';
 import type { Replay } from './replay.js';
 import { Samples } from './snapshot-samples.js';
 import type { Coverage, Snapshots } from './snapshots.js';
 
+/** Fewer events take less time to replay than another load needs to save a snapshot. */
+const LONG_REPLAY_EVENTS = 250;
+
+interface SnapshotLoad<State> {
+  readonly snapshots: Snapshots<State>;
+  readonly replay: Replay<State>;
+  /** Identifies the selected events. */
+  readonly selectorKey: string;
+  /** Whether the read may end early in favor of a {@link SnapshotRead.rival}. */
+  readonly mayWait: boolean;
+}
+
 /** A read of an aggregate's events that starts after its snapshot, if the node has a usable one. */
 export class SnapshotRead<State> extends EventRead {
+  /** Set if the read has stopped because another load is replaying the same long history. Resolves when that ends. */
+  rival: Promise<void> | undefined;
+  private readonly replays: LongReplays;
+  private readonly replayId: string;
+  private readonly mayWait: boolean;
+  private readonly stallMs: number;
+  private claim: ReplayClaim | undefined;
   private readonly snapshots: Snapshots<State>;
   private readonly key: string;
   private readonly replay: Replay<State>;
@@ -29,11 +50,10 @@ export class SnapshotRead<State> extends EventRead {
   private phase: 'trusting' | 'rejecting' | 'replaying' = 'trusting';
 
   constructor(
-    context: Pick<ClientContext, 'stream' | 'incarnation'>,
+    context: Pick<ClientContext, 'stream' | 'incarnation' | 'aggregates' | 'timeoutMs'>,
     options: ReadOptions,
     request: proto.ReadRequest,
-    snapshots: Snapshots<State>,
-    replay: Replay<State>,
+    { snapshots, replay, selectorKey, mayWait }: SnapshotLoad<State>,
   ) {
     super(context, options, request);
     this.snapshots = snapshots;
@@ -41,6 +61,15 @@ export class SnapshotRead<State> extends EventRead {
     this.replay = replay;
     const { sampler } = replay.fold.model.form;
     this.samples = sampler && new Samples(sampler);
+    this.replays = context.aggregates.replays;
+    this.replayId = `${this.key} ${selectorKey}`;
+    this.mayWait = mayWait;
+    this.stallMs = Math.min(context.timeoutMs / 2, LIMITS.aggregateSnapshotSaveMs);
+    this.claimOrYield();
+  }
+
+  override get complete(): boolean {
+    return this.rival !== undefined || super.complete;
   }
 
   override request(): proto.ReadRequest {
@@ -61,6 +90,8 @@ export class SnapshotRead<State> extends EventRead {
     coverage.firstCounter ||= events?.[0]?.counter ?? 0;
     coverage.lastId = events?.at(-1)?.id ?? coverage.lastId;
     this.events += events?.length ?? 0;
+    this.claimOrYield();
+    if (this.rival !== undefined) return undefined;
     if (this.maySave) this.samples?.add(events ?? []);
     return events;
   }
@@ -76,7 +107,32 @@ export class SnapshotRead<State> extends EventRead {
     if (!this.maySave || this.events < this.snapshots.every) return undefined;
     const { state, count } = this.replay;
     const samples = this.samples?.list() ?? [];
-    return this.snapshots.save(this.key, { state, count, samples }, this.coverage, this.signal);
+    return this.snapshots.save(this.key, { state, count, samples }, this.coverage, this.signal).then((bytes) => {
+      // A command derives a new state for each attempt, which must not replay a long history again.
+      if (bytes !== undefined && this.isLong && this.snapshots.decode(bytes) !== undefined)
+        this.replay.summarize({
+          bytes,
+          firstCounter: this.coverage.firstCounter,
+          lastCounter: this.replay.lastCounter,
+        });
+    });
+  }
+
+  /** Lets the loads that wait for this one continue. Must be called when the load ends, before any `decide` runs. */
+  release(): void {
+    this.claim?.release();
+  }
+
+  private get isLong(): boolean {
+    return this.maySave && this.events >= Math.max(LONG_REPLAY_EVENTS, this.snapshots.every);
+  }
+
+  private claimOrYield(): void {
+    const { replays, replayId, claim } = this;
+    const other = replays.endOf(replayId);
+    if (claim !== undefined) claim.renew();
+    else if (other !== undefined) this.rival = this.mayWait ? other : undefined;
+    else if (this.isLong) this.claim = replays.claim(replayId, this.stallMs);
   }
 
   private begin({ incarnation, snapshot, maySaveSnapshot, snapshotGeneration }: proto.ReadStarted): void {

@@ -104,19 +104,19 @@ export class Snapshots<State> {
     }
   }
 
-  /** Saves a snapshot with a single short attempt. Never rejects. */
+  /** Saves a snapshot with a single short attempt. Never rejects. Returns the encoded state, if it got that far. */
   async save(
     key: string,
     state: Sampled<State>,
     { address, ...coverage }: Coverage,
     signal: AbortSignal | undefined,
-  ): Promise<void> {
+  ): Promise<Uint8Array | undefined> {
     const { context } = this;
     const { saves } = context.aggregates;
     const id = JSON.stringify([key, coverage.filter ?? coverage.globs]);
     const isBusy = saves.running.has(id) || saves.running.size >= LIMITS.aggregateSnapshotSaves;
     const bytes = isBusy || performance.now() < saves.pausedUntilMs ? undefined : this.encode(state);
-    if (bytes === undefined) return;
+    if (bytes === undefined) return undefined;
     saves.running.add(id);
     try {
       const request = { stream: context.stream, snapshotKey: key, state: bytes, ...coverage };
@@ -130,6 +130,7 @@ export class Snapshots<State> {
     } finally {
       saves.running.delete(id);
     }
+    return bytes;
   }
 
   private describe(initial: State): string {
