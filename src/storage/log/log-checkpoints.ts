@@ -59,8 +59,8 @@ export class LogCheckpoints {
     const isStored = (segment: Segment): boolean => files.bytesOf(segment) > 0;
     const latest = files.areSparse ? segments.all.findLast(isStored) : undefined;
     if (latest === undefined || settings.repair.disk.hasSpaceFor(files.bytesOf(latest))) return index;
-    const stored = segments.all.findLast((segment) => segment.before.index <= index && isStored(segment));
-    return (stored ?? segments.oldest).before.index;
+    for (const segment of segments.backFrom(index)) if (isStored(segment)) return segment.before.index;
+    return segments.oldest.before.index;
   }
 
   /** Returns the last index at or below `index` after which a segment starts whose checkpoint {@link at} can supply. */

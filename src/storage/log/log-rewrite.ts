@@ -13,7 +13,7 @@ import type { LogParts } from './segment-list.js';
 export async function isWorthRewriting({ segments, settings }: LogParts, index: LogIndex): Promise<boolean> {
   const { oldest } = segments;
   if (index <= oldest.before.index || index > oldest.tail.index) return false;
-  const laterBytes = segments.all.slice(1).reduce((sum, { bytes }) => sum + bytes, 0);
+  const laterBytes = segments.bytes - oldest.bytes;
   const maxBytes = Math.min(LIMITS.rewrittenBytes, settings.segmentBytes / 2);
   if (laterBytes > maxBytes) return false;
   const expiredBytes = await oldest.bytesThrough(index);

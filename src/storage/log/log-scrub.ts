@@ -63,7 +63,8 @@ export class LogScrub {
   }
 
   private get endSegments(): Segment[] {
-    return this.log.segments.all.filter((_, at, all) => at === 0 || at >= all.length - NEWEST_SEGMENTS);
+    const { all, oldest } = this.log.segments;
+    return [...new Set([oldest, ...all.slice(-NEWEST_SEGMENTS)])];
   }
 
   private *headerAndFooter(segment: Segment): Generator<ScrubStep> {

@@ -3,13 +3,23 @@ import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../..
 import type { LogTail } from '../../wire/index.js';
 import type { DatabaseSettings, Segment } from '../segment/index.js';
 
-/** The contiguous segments of one log, oldest first. The list is never empty. */
+/** The total size of some segments' records, and of their event records. */
+type Sizes = Pick<Segment, 'bytes' | 'eventBytes'>;
+
+const NO_SIZES: Sizes = { bytes: 0, eventBytes: 0 };
+
+/**
+ * The contiguous segments of one log, oldest first. The list is never empty. A log can have tens of thousands, so only
+ * a removal or a replacement may visit them all.
+ */
 export class SegmentList {
-  private segments: Segment[];
+  private segments: Segment[] = [];
+  /** For each segment, the sizes of all earlier ones. They stay valid because only the newest segment changes. */
+  private offsets: Sizes[] = [];
 
   constructor(segments: readonly Segment[]) {
     assert(segments.length > 0, 'a log must have at least one segment');
-    this.segments = [...segments];
+    this.resetTo(segments);
   }
 
   get all(): readonly Segment[] {
@@ -22,6 +32,28 @@ export class SegmentList {
 
   get newest(): Segment {
     return present(this.segments.at(-1), 'a log must have at least one segment');
+  }
+
+  /** The total size of the records. */
+  get bytes(): number {
+    return this.sizes.bytes;
+  }
+
+  /**
+   * Returns the segment in which the last `maxBytes` of event records start, and the size of its event records before
+   * that point. Returns undefined if all event records fit.
+   */
+  startOfLast(maxBytes: number): { readonly segment: Segment; readonly excessBytes: number } | undefined {
+    const excessBytes = this.sizes.eventBytes - maxBytes;
+    const position = firstWhere(this.offsets, ({ eventBytes }) => eventBytes >= excessBytes) - 1;
+    const [segment, offset] = [this.segments[position], this.offsets[position]];
+    return segment && offset && { segment, excessBytes: excessBytes - offset.eventBytes };
+  }
+
+  /** The segments that start after a record up to `index`, newest first. The list must not change meanwhile. */
+  *backFrom(index: number): Generator<Segment> {
+    for (let position = firstWhere(this.segments, ({ before }) => before.index > index) - 1; position >= 0; position--)
+      yield present(this.segments[position], 'the list has changed');
   }
 
   /** Returns the segment that contains, or will contain, a record. */
@@ -47,38 +79,60 @@ export class SegmentList {
 
   /** Returns the next segment, or undefined if `segment` is the last or is no longer in the list. */
   following(segment: Segment): Segment | undefined {
-    const position = this.segments.indexOf(segment);
+    const position = this.positionOf(segment);
     return position === -1 ? undefined : this.segments[position + 1];
   }
 
   includes(segment: Segment): boolean {
-    return this.segments.includes(segment);
+    return this.positionOf(segment) !== -1;
   }
 
   push(segment: Segment): void {
+    this.offsets.push(this.sizes);
     this.segments.push(segment);
   }
 
   /** Removes and returns the last segment, which must not be the only one. */
   pop(): Segment {
     assert(this.segments.length > 1, 'a log must have at least one segment');
+    this.offsets.pop();
     return present(this.segments.pop(), 'no segment to remove');
   }
 
   /** Removes and returns the segments before the one that starts after record `through`, oldest first. */
   cut(through: LogIndex): Segment[] {
-    return this.segments.splice(0, this.segments.indexOf(this.beginningAfter(through)));
+    const removed = this.segments.splice(0, this.positionOf(this.beginningAfter(through)));
+    this.resetTo(this.segments);
+    return removed;
   }
 
   /** `by` also takes the place of the `merged` segments, which follow `segment`. */
   replace(segment: Segment, by: Segment, merged: readonly Segment[] = []): void {
-    this.segments = this.segments
-      .filter((each) => !merged.includes(each))
-      .map((each) => (each === segment ? by : each));
+    this.resetTo(this.segments.filter((each) => !merged.includes(each)).map((each) => (each === segment ? by : each)));
   }
 
   replaceAll(segment: Segment): void {
-    this.segments = [segment];
+    this.resetTo([segment]);
+  }
+
+  private resetTo(segments: readonly Segment[]): void {
+    this.segments = [];
+    this.offsets = [];
+    for (const segment of segments) this.push(segment);
+  }
+
+  private get sizes(): Sizes {
+    const [earlier, newest] = [this.offsets.at(-1) ?? NO_SIZES, this.segments.at(-1) ?? NO_SIZES];
+    return { bytes: earlier.bytes + newest.bytes, eventBytes: earlier.eventBytes + newest.eventBytes };
+  }
+
+  /** Returns -1 if the segment is not in the list. */
+  private positionOf(segment: Segment): number {
+    const { index } = segment.before;
+    return this.segments.indexOf(
+      segment,
+      firstWhere(this.segments, ({ before }) => before.index >= index),
+    );
   }
 }
 

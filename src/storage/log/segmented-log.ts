@@ -97,8 +97,8 @@ export class SegmentedLog {
   /** Returns the tail that the log would have if it ended at `index`. */
   async tailAt(index: LogIndex, { isInWrite = false } = {}): Promise<LogTail> {
     if (index === this.tail.index) return this.tail;
-    const next = this.segments.all.find((segment) => segment.before.index === index);
-    if (next !== undefined) return next.before;
+    const next = this.segments.lastWhere(({ before }) => before.index <= index);
+    if (next?.before.index === index) return next.before;
     const { newest: youngest } = this.segments;
     // Repairing the open segment needs the writer, so a write must not wait for a repair.
     const [record] = await (isInWrite && index > youngest.before.index ? youngest : this).read(index, index, 1);
@@ -293,12 +293,8 @@ export class SegmentedLog {
   /** See `GroupLog.indexOfBytes`. */
   async indexOfBytes(maxBytes: number): Promise<LogIndex | undefined> {
     return this.withRepair(async () => {
-      let fit = maxBytes;
-      for (const segment of this.segments.all.toReversed()) {
-        if (segment.eventBytes > fit) return await segment.indexAfterBytes(segment.eventBytes - fit);
-        fit -= segment.eventBytes;
-      }
-      return undefined;
+      const start = this.segments.startOfLast(maxBytes);
+      return await start?.segment.indexAfterBytes(start.excessBytes);
     });
   }
 
@@ -309,7 +305,7 @@ export class SegmentedLog {
 
   /** The total size of the records in all segments. */
   get bytes(): number {
-    return this.segments.all.reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.segments.bytes;
   }
 
   async close(): Promise<void> {
