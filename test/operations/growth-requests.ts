@@ -65,7 +65,7 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   },
   readChannel: { 'rare kind': read(REFUNDS, { channel: 'refunds' }) },
   multiplex: {
-    'concurrent gets': ({ client, middle }) => Promise.all(['1.1', middle.id].map((id) => client.get(id))),
+    'concurrent gets': ({ client, oldest, middle }) => Promise.all([oldest, middle].map(({ id }) => client.get(id))),
     load: ({ client, order }) => client.aggregate(order, 0, (events) => events + 1).read(),
     'load without its snapshot': ({ client, order }) =>
       client.aggregate(order, 0, (events) => events + 1, { snapshot: { name: 'events', version: 1 } }).read(),
@@ -74,9 +74,9 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
     oldest: call(({ shop }) => ({ idempotencyKey: shop.command(0).idempotencyKey })),
     unused: ({ client }) => client.findReceipt('unused'),
   },
-  getEvent: { first: call({ id: '1.1' }), middle: call(({ middle }) => ({ id: middle.id })) },
+  getEvent: { first: call(({ oldest }) => ({ id: oldest.id })), middle: call(({ middle }) => ({ id: middle.id })) },
   trace: {
-    childless: call({ id: '1.1' }),
+    childless: call(({ oldest }) => ({ id: oldest.id })),
     down: call(({ middle }) => ({ id: middle.id })),
     up: call(({ child }) => ({ id: child.id, up: true })),
   },
@@ -154,7 +154,7 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
 
 const STREAM = '/v1/streams/default';
 
-/** The requests of the console and of monitoring. A route can combine several operations. */
+/** The requests of the console and of monitoring. A route can combine several operations. `OLDEST` is an id. */
 export const HTTP_PATHS: readonly string[] = [
   '/metrics',
   '/readyz',
@@ -167,8 +167,8 @@ export const HTTP_PATHS: readonly string[] = [
     'events?backwards=true&limit=51',
     'events?backwards=true&limit=51&glob=/orders/**',
     `events?backwards=true&limit=51&glob=${RARE}`,
-    'events/1.1',
-    'events/1.1/trace',
+    'events/OLDEST',
+    'events/OLDEST/trace',
     'namespaces?limit=50',
     'namespaces/children?limit=50&countLimit=30',
     'namespaces/children?limit=10&countLimit=30&prefix=/orders/',

@@ -1,9 +1,11 @@
 /** A node on a small aged store, which counts the work of each request. */
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import type { TestContext } from 'node:test';
 import { orderNamespace, Shop } from '../../bench/aged/shop.js';
 import { writeAgedStore } from '../../bench/aged/store.js';
 import { LIMITS } from '../../src/base/index.js';
+import type { EventInput, FlotillaClient } from '../../src/client/index.js';
 import { openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
@@ -18,6 +20,10 @@ import { freePort } from '../support/processes/free-ports.js';
 import { until } from '../support/until.js';
 
 const SEGMENT_BYTES = 64 * 1024;
+/** The store begins with one visit for this many commands. Retention removes half of the visits. */
+const COMMANDS_PER_VISIT = 3;
+/** An aggregate with as many events as the store has commands. */
+export const METER = '/meters/1';
 
 /** These limits shrink with the store. Otherwise a single step, or a cache, would cover all of it. */
 const SMALL_LIMITS = {
@@ -52,6 +58,11 @@ export const message = (type: string, fields: object) => ({ ...proto[type].decod
 
 /** Only one store may be open at a time. Its erasures are never purged. With a key file, `call` and `get` fail. */
 export async function openGrowthStore(context: TestContext, dataDir: string, commands: number, keyFile?: string) {
+  const visits = commands / COMMANDS_PER_VISIT;
+  {
+    await using store = await openIn(hostWith({}), { dataDir });
+    await appendMany(store.client, visits, visitOf);
+  }
   await writeAgedStore(dataDir, { commands, segmentBytes: SEGMENT_BYTES });
   const limits = { ...LIMITS };
   context.after(() => Object.assign(LIMITS, limits));
@@ -59,7 +70,11 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   // The node warns that it has accounts but no cluster key.
   context.mock.method(process, 'emitWarning', () => undefined);
   const first = await startNode(context, dataDir);
-  const events = await addEvents(first, commands);
+  const events = await addEvents(first, commands, visits);
+  await appendMany(first.client, commands, (at) => ({ namespace: `${METER}/${at}` }));
+  const maxEvents = (await first.client.stream()).events - visits / 2;
+  await first.client.setStream({ maxEvents });
+  await until('retention has removed events', async () => (await first.client.stream()).events === maxEvents);
   // After a restart, no request profits from a count that its creation has cached.
   await first.close();
   const ticks = context.mock.method(Indexer.prototype, 'tick').mock;
@@ -69,6 +84,24 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   for (const index of new Set(ticks.calls.map((each) => each.this as Indexer))) await mergeFully(index);
   ticks.restore();
   return { shop: new Shop(commands), order: orderNamespace(7), measure: meterOf(context), ...node, ...events };
+}
+
+/** Its keys are spread over the whole index, as those of the orders are. */
+function visitOf(at: number): EventInput {
+  const id = createHash('md5').update(`visit ${at}`).digest('hex');
+  return { namespace: `/visits/${id}`, tags: [`customer:${at}-guest`], data: id.repeat(8) };
+}
+
+async function appendMany(client: FlotillaClient, count: number, eventOf: (at: number) => EventInput): Promise<void> {
+  for (let first = 0; first < count; first += 100)
+    await client.append(Array.from({ length: Math.min(100, count - first) }, (_, at) => eventOf(first + at)));
+}
+
+/** Sets these options after their validation. */
+function hostWith(options: { readonly cacheBytes?: number }): typeof HOST {
+  const openVolume: typeof HOST.openVolume = (config, logging) =>
+    HOST.openVolume(Object.assign(config, { segmentBytes: SEGMENT_BYTES, ...options }), logging);
+  return { ...HOST, openVolume };
 }
 
 /** Work in a memory table is not counted, and the number of runs would depend on the timing of earlier merges. */
@@ -85,10 +118,8 @@ type Node = Awaited<ReturnType<typeof startNode>>;
 async function startNode(context: TestContext, dataDir: string, keyFile?: string) {
   const registered = context.mock.method(RelayedCalls.prototype, 'register');
   const [port, httpPort] = [await freePort(), await freePort()];
-  const openVolume: typeof HOST.openVolume = (config, logging) =>
-    HOST.openVolume(Object.assign(config, { segmentBytes: SEGMENT_BYTES, cacheBytes: 1 }), logging);
   const flags = { 'purge-delay': '1d', 'webhook-allow': ['127.0.0.1/32'], ...(keyFile && { 'cluster-key': keyFile }) };
-  const store = await openIn({ ...HOST, openVolume }, { dataDir, port, httpPort, flags });
+  const store = await openIn(hostWith({ cacheBytes: 1 }), { dataDir, port, httpPort, flags });
   context.after(() => store.close());
   const calls = registered.mock.calls.at(-1)?.this as RelayedCalls;
   registered.mock.restore();
@@ -106,14 +137,15 @@ async function startNode(context: TestContext, dataDir: string, keyFile?: string
 }
 
 /** Returns the events that requests refer to. */
-async function addEvents({ client, call, url }: Node, commands: number) {
-  const middle = await client.get(`${commands / 2}.1`);
+async function addEvents({ client, call, url }: Node, commands: number, visits: number) {
+  const oldest = await client.get(`${visits + 1}.1`);
+  const middle = await client.get(`${visits + commands / 2}.1`);
   const child = await client.produce({ namespace: '/notes/1', parentId: middle.id });
   const [scheduled] = await toArray(client.scheduled());
   const cancelled = await client.produce({ namespace: '/reminders/late/set', delayMs: 3_600_000 });
   await call(OPERATIONS.cancelScheduled, { id: cancelled.id });
   await addDefinitions(call, `${url}/unused`);
-  return { middle, child, scheduled, cancelled };
+  return { oldest, middle, child, scheduled, cancelled };
 }
 
 /** Adds what the shop lacks. No consumer runs, so nothing reads in the background. */
@@ -144,6 +176,21 @@ function meterOf(context: TestContext): (request: () => Promise<unknown>) => Pro
     const sizes = [...records.map(({ bytes }) => bytes.byteLength), ...blocks.values()];
     return { records: records.length, blocks: files.callCount(), bytes: sizes.reduce((sum, size) => sum + size, 0) };
   };
+}
+
+/** Returns the number of segments whose size or position a request looks at. */
+export async function segmentsVisitedBy(request: () => Promise<unknown>): Promise<number> {
+  const visited = new Set<Segment>();
+  const getters = Object.entries(Object.getOwnPropertyDescriptors(Segment.prototype)).filter(([, { get }]) => get);
+  for (const [name, { get }] of getters)
+    Object.defineProperty(Segment.prototype, name, {
+      get() {
+        visited.add(this);
+        return get?.call(this);
+      },
+    });
+  await request().finally(() => Object.defineProperties(Segment.prototype, Object.fromEntries(getters)));
+  return visited.size;
 }
 
 async function callRpc(address: string, rpc: string, fields: object): Promise<void> {

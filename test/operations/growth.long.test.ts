@@ -1,6 +1,6 @@
 /** A read costs as much as its result: neither a longer history nor a pending purge may double its work. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -8,9 +8,11 @@ import { REFUNDS } from '../../bench/aged/shop.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import { toArray } from '../cluster/compat/to-array.js';
+import { segmentsPath } from '../storage/fixture.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
+import { until } from '../support/until.js';
 import { HTTP_PATHS, REQUESTS } from './growth-requests.js';
-import { type GrowthStore, openGrowthStore, type Work } from './growth-store.js';
+import { type GrowthStore, METER, openGrowthStore, segmentsVisitedBy, type Work } from './growth-store.js';
 
 const COMMANDS = { small: 600, large: 6000 };
 /**
@@ -23,6 +25,8 @@ const NEGLIGIBLE: Work = { records: 128, blocks: 16, bytes: 16 * 8192 };
 /** These need the handshake of a second node. One reads no stream, and the other returns the records that it reads. */
 const PEER_CALLS = ['introduce', 'fetchRecords'];
 
+const MONITORED = ['/metrics', '/readyz', '/v1/cluster', '/v1/streams', '/v1/diagnostics', '/v1/backup'];
+
 type Costs = Map<string, Work>;
 
 async function costsOf(store: GrowthStore): Promise<Costs> {
@@ -34,7 +38,7 @@ async function costsOf(store: GrowthStore): Promise<Costs> {
   for (const [name, requests] of Object.entries(REQUESTS))
     for (const [title, request] of Object.entries(requests))
       await add(`${name}, ${title}`, () => request(store, OPERATIONS[name]));
-  for (const path of HTTP_PATHS) await add(path, () => store.get(path));
+  for (const path of HTTP_PATHS) await add(path, () => store.get(path.replace('OLDEST', store.oldest.id)));
   return costs;
 }
 
@@ -45,6 +49,42 @@ function growthOf(cause: string, before: Costs, after: Costs): string[] {
       .filter(([unit, count]) => count > 2 * Math.max(work[unit], NEGLIGIBLE[unit]))
       .map(([unit, count]) => `${title}: ${count} ${unit} instead of ${work[unit]} with ${cause}`),
   );
+}
+
+/** The erasure of a customer has discarded the snapshots of all aggregates. */
+async function assertOneReplay({ client }: GrowthStore, events: number): Promise<void> {
+  let folded = 0;
+  const command = () => meterOf(client, () => folded++).change(() => [{ namespace: `${METER}/read` }]);
+  await Promise.all(Array.from({ length: 10 }, command));
+  assert.ok(folded >= events && folded < 2 * events, `ten commands have folded ${folded} of ${events} events`);
+}
+
+function meterOf(client: FlotillaClient, onEvent?: () => void) {
+  const evolve = (events: number): number => {
+    onEvent?.();
+    return events + 1;
+  };
+  return client.aggregate(METER, 0, evolve, { history: 'partial', snapshot: { name: 'readings', version: 1 } });
+}
+
+/** A binary search visits a few segments, and a sum all of them. */
+async function assertFewSegments({ client, order, get }: GrowthStore, segments: number): Promise<void> {
+  const { storedBytes } = await client.stream();
+  const requests = {
+    'a command': () =>
+      client.aggregate(order, 0, (events) => events + 1).change(() => [{ namespace: `${order}/noted` }]),
+    async 'a retention check'() {
+      await client.setStream({ maxBytes: 2 * storedBytes });
+      const { firstId: before } = await client.stream();
+      await client.produce({ namespace: '/notes/3' });
+      await until('retention has removed an event', async () => (await client.stream()).firstId !== before);
+    },
+    monitoring: () => Promise.all(MONITORED.map(get)),
+  };
+  for (const [title, request] of Object.entries(requests)) {
+    const visited = await segmentsVisitedBy(request);
+    assert.ok(visited > 0 && visited < segments / 2, `${title} has visited ${visited} of ${segments} segments`);
+  }
 }
 
 test('every read declares whether it grows with history, and has requests unless it does', () => {
@@ -70,6 +110,7 @@ test('no other read does twice the work with ten times the history, or with a pe
   for (const [size, commands] of Object.entries(COMMANDS))
     await context.test(`the ${size} store answers every request`, async (inner) => {
       const store = await openGrowthStore(inner, join(directory, size), commands);
+      assert.equal(await meterOf(store.client).read(), commands);
       const plain = await costsOf(store);
       assert.equal((await store.client.erase({ tags: [store.shop.sampleTag] })).events, 6);
       measured.push({ plain, pending: await costsOf(store) });
@@ -77,6 +118,11 @@ test('no other read does twice the work with ten times the history, or with a pe
       const scan = await store.measure(() => store.call(OPERATIONS.readLog));
       const listing = await store.measure(() => store.call(OPERATIONS.listNamespaces));
       assert.ok(scan.records > commands && listing.blocks > commands / 50, JSON.stringify({ scan, listing }));
+      if (size !== 'large') return;
+      await inner.test('concurrent commands replay a long aggregate once', () => assertOneReplay(store, commands));
+      await inner.test('no command, retention check or monitoring visits every segment', () =>
+        assertFewSegments(store, readdirSync(segmentsPath(join(directory, size))).length),
+      );
     });
   const [small, large] = measured;
   assert.ok(small !== undefined && large !== undefined);
