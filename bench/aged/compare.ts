@@ -8,15 +8,20 @@ import { requireFree, startCluster } from '../harness/cluster.js';
 import { print } from '../harness/figures.js';
 import type { NodeProcess } from '../harness/node-process.js';
 import { checkout, choices, count, counts, defineBenchmark, path, type Settings, seconds } from '../harness/options.js';
+import { BUCKET_STEPS } from './bucket-steps.js';
 import { Shop } from './shop.js';
-import { type Figures, indexed, MIB, STEPS, type Trial } from './steps.js';
+import { type Figures, flushFiles, indexed, MIB, STEPS, type Trial } from './steps.js';
 import { cachedAgedStore } from './store.js';
 
 type Step = keyof typeof STEPS;
+type BucketStep = keyof typeof BUCKET_STEPS;
+type Report = (cost: string, figures: Figures) => void;
+
+const DEFAULT_STEPS = Object.keys(STEPS) as (Step | BucketStep)[];
 
 const OPTIONS = {
   commands: counts('commands in each store', [200_000, 2_000_000]),
-  steps: choices('what to measure', Object.keys(STEPS) as Step[]),
+  steps: choices('what to measure', [...DEFAULT_STEPS, ...(Object.keys(BUCKET_STEPS) as BucketStep[])], DEFAULT_STEPS),
   limit: seconds('the time limit of one step on one store, in seconds', 600),
   seconds: seconds('the duration of idling, and of the commands after a restore', 30),
   segmentBytes: count('the size of a segment', defaultSegmentBytes()),
@@ -48,12 +53,17 @@ Each step starts a single node on a new copy of the store:
   restore       a backup and a restore; firstSuccessMs counts from the start of the restore
   reindex       an index build; busy-reindex adds 20 commands per second
 
+Two further steps need rclone. They keep a bucket beside the cached store, so they can run separately:
+  bucket-backup   a first backup; then it stores the counts and checksums of the events
+  bucket-restore  a restore, which must have the same; copyMs is a plain copy of the bucket's files
+
 The figures include the scrub that follows every start, but not reads of memory-mapped files. "growth" has
 the ratios to the first size. If a step fails, the benchmark continues and exits with code 1.
 
 Examples:
   npm run bench -- aged --commands 5000,50000 --steps restart,reads --limit 60
-  npm run bench -- aged --written-by ../before --steps erase`;
+  npm run bench -- aged --written-by ../before --steps erase
+  npm run bench -- aged --commands 10000000 --steps bucket-backup,bucket-restore --limit 3600`;
 
 export const benchmark = defineBenchmark('Costs that grow with the history of a store', OPTIONS, run, NOTES);
 
@@ -69,13 +79,35 @@ async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   }
   const ofFirst = new Map<string, Figures>();
   for (const step of settings.steps)
-    for (const store of stores)
-      await runStep(step, store, settings, (cost, figures) => {
+    for (const store of stores) {
+      const report: Report = (cost, figures) => {
         const first = ofFirst.get(cost);
         if (store === stores[0]) ofFirst.set(cost, figures);
         const ratios = first && COMPARED.map((name) => [name, Number(figures[name]) / Number(first[name])]);
         print({ step, cost, commands: store.commands, ...figures, growth: ratios && Object.fromEntries(ratios) });
-      });
+      };
+      await (isBucketStep(step)
+        ? runBucketStep(step, store, settings, report)
+        : runStep(step, store, settings, report));
+    }
+}
+
+const isBucketStep = (step: string): step is BucketStep => step in BUCKET_STEPS;
+
+async function runBucketStep(
+  step: BucketStep,
+  store: Store,
+  settings: Settings<typeof OPTIONS>,
+  report: Report,
+): Promise<void> {
+  const signal = AbortSignal.timeout(Math.ceil(1000 * settings.limit));
+  try {
+    await BUCKET_STEPS[step]({ ...settings, ...store, signal, report });
+  } catch (error) {
+    const problem = signal.aborted ? `not finished after ${settings.limit} s` : messageOf(error);
+    print({ step, commands: store.commands, error: problem });
+    process.exitCode = 1;
+  }
 }
 
 /** A step that fails or times out is reported, and does not prevent the next one. */
@@ -83,11 +115,12 @@ async function runStep(
   step: Step,
   { commands, dataDir }: Store,
   settings: Settings<typeof OPTIONS>,
-  report: (cost: string, figures: Figures) => void,
+  report: Report,
 ): Promise<void> {
   const serverArguments = ['--segment-bytes', String(settings.segmentBytes)];
   await using cluster = await startCluster({ ...settings, nodes: 1, copyOf: dataDir, serverArguments });
   const node = present(cluster.nodes[0], 'the cluster has a node');
+  flushFiles(cluster.directory);
   const ended = new AbortController();
   const { signal } = ended;
   const timer = setTimeout(

@@ -1,5 +1,5 @@
 /** The steps of the aged benchmark. Each runs on a single node with its own copy of the store. */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -110,7 +110,7 @@ export const STEPS = {
   async scan(trial) {
     const { measure, cluster, client, node } = trial;
     const levelUsPerRecord = await levelScanUs(join(cluster.directory, 'bare-level'));
-    await scrubbed(trial);
+    await scrubRound(trial);
     await untilIdle(node, 1);
     const records = Number(/^flotilla_raft_commit_index\S*stream="default"\S* (\S+)/m.exec(await node.metrics())?.[1]);
     await measure(`${SCAN_ROUNDS} reads of all events`, async () => {
@@ -174,19 +174,14 @@ export const STEPS = {
   },
 } satisfies Record<string, (trial: Trial) => Promise<void>>;
 
+/** Writes a fresh copy to the disk, so that a node's fsyncs do not wait for it. */
+export function flushFiles(directory: string): void {
+  execFileSync('sync', ['--file-system', directory]);
+}
+
 async function start({ node, signal }: Trial): Promise<undefined> {
   signal.throwIfAborted();
   await node.restart(signal);
-}
-
-/** Waits for the end of the scrub that follows a start. */
-async function scrubbed({ node, signal }: Trial): Promise<Figures> {
-  let [before, bytes] = [0, 0];
-  while (bytes === 0 || bytes > before) {
-    await sleep(2000, undefined, { signal });
-    [before, bytes] = [bytes, Number(/^flotilla_scrubbed_bytes_total\S* (\S+)/m.exec(await node.metrics())?.[1] ?? 0)];
-  }
-  return { scrubbedMiB: bytes / MIB };
 }
 
 /** Waits for the round that follows a start. */

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
-import { defaultSegmentBytes } from '../../src/base/index.js';
+import { defaultSegmentBytes, LIMITS } from '../../src/base/index.js';
 import { defineEvents, type FlotillaClient } from '../../src/client/index.js';
 import { type open, openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
@@ -24,6 +24,8 @@ const CONTENT_REVISION = 1;
 const COMMANDS_PER_REMINDER = 1000;
 const YEAR_MS = 365 * 86_400_000;
 const CALL_TIMEOUT_MS = 3_600_000;
+/** The store's erasures affect nearly every file, and no requests compete with their purge. */
+const UNPACED = { purgeBytesPerSecond: Number.POSITIVE_INFINITY, indexPurgeShare: 1 };
 
 export interface AgedStoreOptions {
   /** With fewer than 100, some kinds of event may be missing. */
@@ -41,6 +43,7 @@ interface Release {
   readonly open: typeof open;
   readonly defineEvents: typeof defineEvents;
   readonly clusterVersion: number;
+  readonly limits: typeof LIMITS;
 }
 
 /** Returns the data directory of a store, and generates it if necessary. Copy it before you start a node on it. */
@@ -82,7 +85,9 @@ export async function writeAgedStore(dataDir: string, options: AgedStoreOptions)
   const client = store.connect({ timeoutMs: CALL_TIMEOUT_MS });
   const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
   await untilIndexed(dataDir, client, metrics, release.clusterVersion);
-  await addRareRecords(client, shop, release);
+  const limits = { ...release.limits };
+  Object.assign(release.limits, UNPACED);
+  await addRareRecords(client, shop, release).finally(() => Object.assign(release.limits, limits));
   await untilIndexed(dataDir, client, metrics, release.clusterVersion);
 }
 
@@ -95,14 +100,16 @@ async function releaseOf({ writtenBy, segmentBytes = defaultSegmentBytes() }: Ag
       open: (options) => openIn({ ...HOST, openVolume }, options),
       defineEvents,
       clusterVersion: SUPPORTED_VERSIONS.highest,
+      limits: LIMITS,
     };
   }
   const load = createRequire(join(writtenBy, 'package.json'));
-  const wire = await import(pathToFileURL(join(writtenBy, 'dist/src/wire/index.js')).href);
+  const layer = (name: string) => import(pathToFileURL(join(writtenBy, 'dist/src', name, 'index.js')).href);
   return {
     open: (options) => load('flotilla').open({ flags: { 'segment-bytes': String(segmentBytes) }, ...options }),
     defineEvents: load('flotilla/client').defineEvents,
-    clusterVersion: wire.SUPPORTED_VERSIONS.highest,
+    clusterVersion: (await layer('wire')).SUPPORTED_VERSIONS.highest,
+    limits: (await layer('base')).LIMITS,
   };
 }
 

@@ -313,6 +313,15 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
 for (const [name, check] of Object.entries(CHECKS)) test(`the ${name} benchmark reports its figures`, check);
 
+test('the aged benchmark restores a store from the bucket of an earlier run, and compares it', async () => {
+  const line = `aged --commands 300 --cache ${folder}/aged --steps`;
+  const early = await start(`${line} bucket-restore`).result(TIMEOUT_MS);
+  assert.deepEqual([early.code, column(rowsIn(early.stdout), 'error')], [1, ['run the step "bucket-backup" first']]);
+  const rows = [...(await rowsOf(`${line} bucket-backup`)), ...(await rowsOf(`${line} bucket-restore`))];
+  assert.deepEqual([column(rows, 'events'), column(rows, 'equalChecksums')], [[302, 302], [5]]);
+  assertFigures(rows, { wallMs: 4, peakMiB: 4, restoredMs: 1, copyMs: 1 });
+});
+
 test('the runner and these tests list the same benchmarks', async () => {
   const { stdout } = await start('--help').result();
   assert.deepEqual(stdout.match(/(?<=^ {2})\S+/gm), Object.keys(CHECKS));
