@@ -6,6 +6,7 @@
  *            hangs, or gets an error that no outage explains. Options: [--duration 2m]
  *            [--seed N] [--streams 200] [--faults KIND...] [--aged COMMANDS [--written-by CHECKOUT]]
  *            With --aged, the stream `default` starts as the benchmarks' aged store, whose events must not change.
+ *            Its index files are also corrupted, and nodes are killed while they merge them.
  * progress   Run three nodes and their clients in memory, on virtual time, under hanging, slow and full disks, silent
  *            links, wrong clocks, stalled clients, kills and wipes. Every kind of load must continue while the fault
  *            lasts. Options: [--seed N] [--count 50] [--faults KIND...]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import { cpSync } from 'node:fs';
+import { digestsOf } from '../../../bench/aged/digests.js';
 import { Shop } from '../../../bench/aged/shop.js';
 import { type AgedStoreOptions, cachedAgedStore } from '../../../bench/aged/store.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
@@ -10,21 +10,24 @@ import { until } from '../../../test/support/until.js';
 import { SETTLE_MS } from './settled.js';
 import type { Position } from './stream-ledger.js';
 
-/** The additional time that the first two joins may take. */
-const JOIN_MS_PER_COMMAND = 2;
+/** The additional time that the first two joins, or an index build, may take. */
+const MS_PER_COMMAND = 2;
 
 /** The events that the stream `default` had before the run. */
 export interface AgedHistory {
   readonly end: Position;
-  /** Checks that every node returns them unchanged, from its log and from its index. */
-  verify(): Promise<void>;
+  /** How long a node may take to index them. */
+  readonly buildMs: number;
+  /** Checks that these nodes return them unchanged, from their logs and from their indexes. */
+  verify(nodes: readonly ClusterNode[]): Promise<void>;
 }
 
 /** Starts the first node on a copy of an aged store, and waits until the others have joined it. */
 export async function startOnAgedStore(cluster: Cluster, options: AgedStoreOptions): Promise<AgedHistory> {
   const { ca, identity } = cluster.key;
+  const buildMs = MS_PER_COMMAND * options.commands;
   const connect = ({ address }: ClusterNode): FlotillaClient =>
-    cluster.client({ hosts: address, ca, identity, discover: false, timeoutMs: SETTLE_MS });
+    cluster.client({ hosts: address, ca, identity, discover: false, timeoutMs: SETTLE_MS + buildMs });
   cpSync(await cachedAgedStore(options), cluster.dataDir, { recursive: true, preserveTimestamps: true });
   cluster.node(1).start();
   await cluster.ready();
@@ -32,33 +35,16 @@ export async function startOnAgedStore(cluster: Cluster, options: AgedStoreOptio
   const { lastId, nextCounter } = await first.stream();
   const end = { id: lastId ?? undefined, counter: nextCounter - 1 };
   const shop = new Shop(options.commands);
-  const expected = await digestsOf(first, shop, end);
+  const expected = await digestsOf(first, shop, end.id);
   await cluster.start();
   const haveJoined = async (): Promise<boolean> =>
     (await first.stream()).replicas.filter(({ voter }) => voter).length === cluster.nodes.length;
-  await until('all nodes vote', haveJoined, { timeoutMs: SETTLE_MS + JOIN_MS_PER_COMMAND * options.commands });
-  const verify = async (): Promise<void> => {
-    for (const node of cluster.nodes)
-      assert.deepEqual(
-        await digestsOf(connect(node), shop, end),
-        expected,
-        `the history on node ${node.actor} differs`,
-      );
+  await until('all nodes vote', haveJoined, { timeoutMs: SETTLE_MS + buildMs });
+  const verify = async (nodes: readonly ClusterNode[]): Promise<void> => {
+    for (const node of nodes) {
+      await using client = connect(node);
+      assert.deepEqual(await digestsOf(client, shop, end.id), expected, `the history on node ${node.actor} differs`);
+    }
   };
-  return { end, verify };
-}
-
-async function digestsOf(client: FlotillaClient, shop: Shop, end: Position): Promise<string[]> {
-  const tags = [shop.sampleTag, 'currency:EUR', ...shop.erasedTags];
-  const digests: string[] = [];
-  for (const filter of [{}, { glob: '/orders/*/refunded' }, ...tags.map((tag) => ({ tags: [tag] }))]) {
-    const hash = createHash('sha256');
-    for await (const events of client.readBatches({ ...filter, endAt: end.id }))
-      for (const event of events)
-        hash.update(
-          JSON.stringify([event.id, event.namespace, event.type, event.tags, [...event.metadata], event.text()]),
-        );
-    digests.push(`${JSON.stringify(filter)} ${hash.digest('hex')}`);
-  }
-  return digests;
+  return { end, buildMs, verify };
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Random } from '../../../src/base/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
+import type { AgedHistory } from './aged-history.js';
 import type { NetworkProcess } from './network-process.js';
 import type { Workload } from './workload.js';
 
@@ -10,6 +11,7 @@ export interface FaultContext {
   readonly cluster: Cluster;
   readonly network: NetworkProcess;
   readonly workload: Workload;
+  readonly history: AgedHistory | undefined;
   readonly victim: ClusterNode;
   readonly random: Random;
   readonly streams: number;

@@ -10,6 +10,7 @@ import { Cluster } from '../../../test/support/processes/cluster.js';
 import { startOnAgedStore } from './aged-history.js';
 import { type FaultContext, pick } from './fault-context.js';
 import { FAULTS, OPEN_FILES } from './faults.js';
+import { INDEX_FAULTS } from './index-faults.js';
 import { NetworkProcess } from './network-process.js';
 import { atLeast, invalid } from './option-values.js';
 import { BUSY_STREAMS, Workload } from './workload.js';
@@ -22,6 +23,9 @@ interface MixedOptions {
   readonly aged?: number;
   readonly writtenBy?: string;
 }
+
+/** The faults that can miss their target. The report counts the results that have these fields. */
+const HITS = { stale: 'staleFiles', corrupted: 'corruptIndexes', interrupted: 'interruptedMerges' };
 
 type Print = (row: Record<string, unknown>) => void;
 
@@ -43,13 +47,13 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     const history = commands === undefined ? undefined : await startOnAgedStore(cluster, { commands, writtenBy });
     await cluster.start();
     const workload = await Workload.start(cluster, options.streams, history?.end);
-    const injected = await injectFaults({ cluster, network, workload }, options, print);
+    const injected = await injectFaults({ cluster, network, workload, history }, options, print);
     await workload.finish();
     // After a restart, the checks read the disks instead of the caches.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     await cluster.start();
     const events = await workload.verify();
-    await history?.verify();
+    await history?.verify(cluster.nodes);
     await cluster.ready(cluster.nodes);
     const quarantines = namesIn('').filter((name) => name.startsWith('damaged-')).length;
     print({ result: 'nothing lost or duplicated', ...injected, quarantines, events, ...workload.counts });
@@ -67,15 +71,16 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
 
 /** Uses every kind of fault once, in random order, before repeating any. */
 async function injectFaults(
-  { cluster, network, workload }: Pick<FaultContext, 'cluster' | 'network' | 'workload'>,
+  scene: Pick<FaultContext, 'cluster' | 'network' | 'workload' | 'history'>,
   { seed, duration, streams, faults }: MixedOptions,
   print: Print,
-): Promise<{ faults: number; staleFiles: number }> {
+): Promise<Record<string, number>> {
+  const { cluster, workload } = scene;
   const random = seededRandom(seed);
   const startMs = performance.now();
   let left: string[] = [];
   let round = 0;
-  let staleFiles = 0;
+  const results: object[] = [];
   while (performance.now() - startMs < duration) {
     await sleep(1000 + random() * 3000);
     // Also fails if a node has exited.
@@ -83,9 +88,9 @@ async function injectFaults(
     if (left.length === 0) left = [...faults];
     const fault = pick(random, left);
     left = left.filter((each) => each !== fault);
-    const inject = FAULTS[fault] ?? assert.fail();
-    const details = await inject({ cluster, network, workload, victim: pick(random, cluster.nodes), random, streams });
-    if ('stale' in details) staleFiles++;
+    const inject = FAULTS[fault] ?? INDEX_FAULTS[fault] ?? assert.fail();
+    const details = await inject({ ...scene, victim: pick(random, cluster.nodes), random, streams });
+    results.push(details);
     print({
       round: ++round,
       second: Math.round((performance.now() - startMs) / 1000),
@@ -96,19 +101,22 @@ async function injectFaults(
     await cluster.ready(cluster.nodes);
     await workload.requireProgress();
   }
-  return { faults: round, staleFiles };
+  const hits = Object.entries(HITS).map(([field, name]) => [name, results.filter((each) => field in each).length]);
+  return { faults: round, ...Object.fromEntries(hits) };
 }
 
 function optionsOf(args: readonly string[]): MixedOptions {
   const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
-  const kinds = Object.keys(FAULTS);
-  return new Command('npm run faults -- mixed')
+  const kinds = Object.keys({ ...FAULTS, ...INDEX_FAULTS });
+  const options = new Command('npm run faults -- mixed')
     .option('--duration <time>', 'how long to inject faults', duration, 120_000)
     .option('--seed <number>', 'random seed for fault selection', atLeast(0), randomInt(2 ** 31))
     .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)
     .option('--aged <commands>', 'start from an aged store with this number of commands', atLeast(100))
     .option('--written-by <checkout>', 'the built checkout that creates the aged store', (path) => resolve(path))
-    .addOption(new Option('--faults <kind...>', 'kinds of fault to inject').choices(kinds).default(kinds, 'all'))
+    .addOption(new Option('--faults <kind...>', 'kinds of fault to inject (default: all)').choices(kinds))
     .parse(args, { from: 'user' })
-    .opts<MixedOptions>();
+    .opts<Omit<MixedOptions, 'faults'> & Partial<MixedOptions>>();
+  // Only an aged store has enough index files.
+  return { faults: options.aged === undefined ? Object.keys(FAULTS) : kinds, ...options };
 }

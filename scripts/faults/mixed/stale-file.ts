@@ -16,7 +16,8 @@ const WITHOUT_WITNESS_MS = 5000;
 /**
  * Replaces one of the victim's files or directories, alone or with its marker, with a copy from before its last start.
  * Only the victim and one other node, the witness, have the events since that copy, and the witness restarts last.
- * `stale` in the result lists the restored paths.
+ * `stale` in the result lists the restored paths. The round includes two restarts and an offline check of two nodes,
+ * so `checkMs` and `recoveryMs` report the check and the time from the witness's start until all replicas vote.
  */
 export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   const { cluster, victim, random, workload } = scene;
@@ -38,11 +39,13 @@ export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   await workload.requireProgress();
   await kill([victim, witness]);
   const stale = paths.filter((path) => differs(join(copy, path), join(folder, path)));
+  const checkFromMs = performance.now();
   // The victim may discard all its data, which the cluster only survives if the others are intact.
   if (stale.length === 0 || !(await areIntact(scene, others))) {
     await cluster.start();
     return { actor: victim.actor, skipped: stale.length === 0 ? 'unchanged' : 'another node has corrupt data' };
   }
+  const checkMs = Math.round(performance.now() - checkFromMs);
   for (const path of stale) {
     rmSync(join(folder, path), { recursive: true, force: true });
     cpSync(join(copy, path), join(folder, path), { recursive: true });
@@ -51,8 +54,9 @@ export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   await until(`node ${lagging.actor} responds`, () => lagging.readiness(), { timeoutMs: SETTLE_MS });
   await sleep(WITHOUT_WITNESS_MS);
   witness.start();
+  const startedMs = performance.now();
   await workload.requireVoters();
-  return { actor: victim.actor, stale };
+  return { actor: victim.actor, stale, checkMs, recoveryMs: Math.round(performance.now() - startedMs) };
 }
 
 /** Picks the journal half of the time, because it holds the newest events of all busy streams. */
