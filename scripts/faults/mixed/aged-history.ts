@@ -16,7 +16,7 @@ const MS_PER_COMMAND = 2;
 /** The events that the stream `default` had before the run. */
 export interface AgedHistory {
   readonly end: Position;
-  /** How long a node may take to index them. */
+  /** How long a node may take to copy and index them. */
   readonly buildMs: number;
   /** Checks that these nodes return them unchanged, from their logs and from their indexes. */
   verify(nodes: readonly ClusterNode[]): Promise<void>;

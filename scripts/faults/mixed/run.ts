@@ -46,7 +46,7 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     const { aged: commands, writtenBy } = options;
     const history = commands === undefined ? undefined : await startOnAgedStore(cluster, { commands, writtenBy });
     await cluster.start();
-    const workload = await Workload.start(cluster, options.streams, history?.end);
+    const workload = await Workload.start(cluster, options.streams, history);
     const injected = await injectFaults({ cluster, network, workload, history }, options, print);
     await workload.finish();
     // After a restart, the checks read the disks instead of the caches.

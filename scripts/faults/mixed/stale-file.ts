@@ -16,8 +16,8 @@ const WITHOUT_WITNESS_MS = 5000;
 /**
  * Replaces one of the victim's files or directories, alone or with its marker, with a copy from before its last start.
  * Only the victim and one other node, the witness, have the events since that copy, and the witness restarts last.
- * `stale` in the result lists the restored paths. The round includes two restarts and an offline check of two nodes,
- * so `checkMs` and `recoveryMs` report the check and the time from the witness's start until all replicas vote.
+ * `stale` in the result lists the restored paths. A stale journal makes the victim discard all its replicas, so
+ * `recoveryMs`, the time until all vote again, can be as long as replacing a node. `checkMs` is this tool's own work.
  */
 export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   const { cluster, victim, random, workload } = scene;

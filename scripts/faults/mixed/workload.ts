@@ -4,8 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
+import type { AgedHistory } from './aged-history.js';
 import { SETTLE_MS, settled } from './settled.js';
-import { eventsOf, type Position, StreamLedger } from './stream-ledger.js';
+import { eventsOf, StreamLedger } from './stream-ledger.js';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
@@ -27,17 +28,20 @@ export class Workload {
   private readonly readers: Promise<void>[] = [];
   /** The last counter that each busy stream's tail has received. */
   private readonly tailed = new Map<string, number>();
+  /** How long replacing a replica may take. A node that discards its data copies the whole history again. */
+  private readonly replaceMs: number;
   private failure: unknown;
 
-  private constructor(cluster: Cluster, names: readonly string[], apiKey: string, history?: Position) {
+  private constructor(cluster: Cluster, names: readonly string[], apiKey: string, history?: AgedHistory) {
+    this.replaceMs = SETTLE_MS + (history?.buildMs ?? 0);
     this.cluster = cluster;
     this.access = { ca: cluster.key.ca, apiKey, hosts: cluster.nodes.map(({ address }) => address) };
-    this.ledgers = names.map((name, at) => new StreamLedger(name, at === 0 ? history : undefined));
+    this.ledgers = names.map((name, at) => new StreamLedger(name, at === 0 ? history?.end : undefined));
     setMaxListeners(0, this.reading.signal);
   }
 
-  /** `history` is the end of the events that the stream `default` already has. */
-  static async start(cluster: Cluster, streams: number, history?: Position): Promise<Workload> {
+  /** `history` describes the events that the stream `default` already has. */
+  static async start(cluster: Cluster, streams: number, history?: AgedHistory): Promise<Workload> {
     const admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
     const names = Array.from({ length: streams }, (_, at) => (at === 0 ? 'default' : `s${at + 1}`));
     // Faults find the busy streams by their Raft group ids, which follow the order of creation.
@@ -95,7 +99,7 @@ export class Workload {
         const hasVoters = async (): Promise<boolean> =>
           (await client.stream()).replicas.filter(({ voter }) => voter).length === 3;
         const isWhole = async (): Promise<boolean> => !isQuarantined() && (await hasVoters().catch(falseIfRetryable));
-        await until(`all replicas of ${name} are voters`, isWhole, { timeoutMs: SETTLE_MS }).finally(() =>
+        await until(`all replicas of ${name} are voters`, isWhole, { timeoutMs: this.replaceMs }).finally(() =>
           client.close(),
         );
       }
