@@ -5,13 +5,23 @@ export interface ReplayClaim {
   release(): void;
 }
 
+const REMEMBERED_MAX = 64;
+
 /**
  * The long replays that a client is running. After an erasure, a restore or a new snapshot version, every load of a
  * busy aggregate would otherwise replay all of it. Waiting loads get nothing from the replay itself. They read again,
  * so the node decides whether its snapshot is valid for them.
  */
 export class LongReplays {
+  /** The number of claims that have ended. */
+  endings = 0;
   private readonly running = new Map<string, Promise<void>>();
+  /** The value of `endings` after each of the latest claims, oldest first. */
+  private readonly ended = new Map<string, number>();
+
+  hasEndedSince(id: string, endings: number): boolean {
+    return (this.ended.get(id) ?? 0) > endings;
+  }
 
   /** If a replay has this id, returns a promise that resolves when its claim ends, for whatever reason. */
   endOf(id: string): Promise<void> | undefined {
@@ -28,7 +38,7 @@ export class LongReplays {
     const isHeld = (): boolean => this.running.get(id) === ended;
     const release = (): void => {
       clearTimeout(timer);
-      if (isHeld()) this.running.delete(id);
+      if (isHeld()) this.end(id);
       wake();
     };
     const renew = (): void => {
@@ -38,5 +48,13 @@ export class LongReplays {
     this.running.set(id, ended);
     renew();
     return { renew, release };
+  }
+
+  private end(id: string): void {
+    const { running, ended } = this;
+    running.delete(id);
+    ended.delete(id);
+    ended.set(id, ++this.endings);
+    if (ended.size > REMEMBERED_MAX) ended.delete(ended.keys().next().value ?? id);
   }
 }

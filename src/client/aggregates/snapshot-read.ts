@@ -28,6 +28,7 @@ export class SnapshotRead<State> extends EventRead {
   rival: Promise<void> | undefined;
   private readonly replays: LongReplays;
   private readonly replayId: string;
+  private readonly endingsAtStart: number;
   private readonly mayWait: boolean;
   private readonly stallMs: number;
   private claim: ReplayClaim | undefined;
@@ -63,6 +64,7 @@ export class SnapshotRead<State> extends EventRead {
     this.samples = sampler && new Samples(sampler);
     this.replays = context.aggregates.replays;
     this.replayId = `${this.key} ${selectorKey}`;
+    this.endingsAtStart = this.replays.endings;
     this.mayWait = mayWait;
     this.stallMs = Math.min(context.timeoutMs / 2, LIMITS.aggregateSnapshotSaveMs);
     this.claimOrYield();
@@ -132,7 +134,11 @@ export class SnapshotRead<State> extends EventRead {
     const other = replays.endOf(replayId);
     if (claim !== undefined) claim.renew();
     else if (other !== undefined) this.rival = this.mayWait ? other : undefined;
-    else if (this.isLong) this.claim = replays.claim(replayId, this.stallMs);
+    else if (this.isLong) {
+      // A whole replay may have happened between two responses of this read.
+      if (this.mayWait && replays.hasEndedSince(replayId, this.endingsAtStart)) this.rival = Promise.resolve();
+      else this.claim = replays.claim(replayId, this.stallMs);
+    }
   }
 
   private begin({ incarnation, snapshot, maySaveSnapshot, snapshotGeneration }: proto.ReadStarted): void {

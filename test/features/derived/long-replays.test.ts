@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LongReplays } from '../../../src/client/aggregates/long-replays.js';
+import { SnapshotRead } from '../../../src/client/aggregates/snapshot-read.js';
 import { Snapshots } from '../../../src/client/aggregates/snapshots.js';
 import type { FlotillaClient, SnapshotOptions } from '../../../src/client/index.js';
 import { until } from '../../support/until.js';
@@ -98,6 +99,26 @@ test(
 );
 
 test(
+  'a load whose responses are late uses the snapshot that another has saved meanwhile',
+  withHistory(async ({ client, context }) => {
+    const account = new Account(client);
+    const { open } = SnapshotRead.prototype;
+    let overtaking: Promise<unknown> | undefined;
+    context.mock.method(SnapshotRead.prototype, 'open').mock.mockImplementationOnce(function (attempt) {
+      const responses = open.call(this, attempt);
+      const next = async () => {
+        const response = await responses.next();
+        overtaking ??= account.open().read();
+        return await overtaking.then(() => response);
+      };
+      return { next, close: () => responses.close() };
+    });
+    assert.deepEqual(await account.open().read(), { events: EVENTS });
+    account.assertReplays(1);
+  }),
+);
+
+test(
   'the command that has replayed can load and change its aggregate in decide, and retries without a replay',
   withHistory(async ({ client }) => {
     const account = new Account(client);
@@ -160,8 +181,8 @@ test(
     captureWarnings(context);
     const failing = (): never => assert.fail('unsupported');
     for (const snapshot of [
-      { serialize: failing, deserialize: failing },
-      { serialize: String, deserialize: failing },
+      { name: 'unsaved', serialize: failing, deserialize: failing },
+      { name: 'undecoded', serialize: String, deserialize: failing },
     ]) {
       const receipts = await concurrently(() => new Account(client, snapshot).open().change(() => NEXT));
       assert.equal(new Set(receipts.map((receipt) => receipt?.state.events)).size, CALLS);
