@@ -137,7 +137,7 @@ async function compare(trial: Trial, stores: readonly StoreName[], settings: Ser
   const rounds: Round[] = [];
   for (const phase of (['cold', 'warm'] as const).filter((each) => settings.phases.includes(each))) {
     const warmAfter = (store: StoreName) => (store === 'flotilla' ? settings.warmAfter : settings.peersWarmAfter);
-    // Flotilla comes last, because a node that has been idle for 16 seconds discards optimized code with its garbage.
+    // Flotilla comes last, because a node that has been idle for half a minute discards its optimized code.
     for (const { store, service } of contenders.toReversed())
       await service.warmUpTo(load, phase === 'cold' ? settings.warmUp : warmAfter(store));
     const results = await takeTurns(contenders, phase === 'cold' ? 1 : settings.rounds, async (contender, at) => [

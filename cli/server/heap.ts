@@ -96,10 +96,10 @@ const SAMPLE_MS = 8000;
 const BUSY_SHARE = 0.1;
 const BUSY_BYTES = 16 * 1024 * 1024;
 /**
- * The numbers of idle samples after which to collect garbage. The second collection frees memory that timeouts
- * released.
+ * The numbers of idle samples after which to collect garbage. A lull of under half a minute must not slow down the next
+ * burst. The second collection frees memory that timeouts released.
  */
-const COLLECT_AFTER_SAMPLES = [2, 5];
+const COLLECT_AFTER_SAMPLES = [4, 5];
 /** A collection blocks the event loop for up to a millisecond per megabyte, so larger heaps are left to V8. */
 const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
 

@@ -51,6 +51,7 @@ it('collects garbage twice after a burst of load, but never under steady load al
     return shares.flatMap((share, at) => (bursts.sample(share, 0) ? [at] : []));
   };
   const steady = Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? 0.15 : 0.2));
-  assert.deepEqual(collectionsAt([0.9, ...steady]), [2, 5]);
+  assert.deepEqual(collectionsAt([0.9, ...steady]), [4, 5]);
+  assert.deepEqual(collectionsAt([0.9, 0, 0, 0, 0.9, 0, 0, 0, 0.9]), []);
   assert.deepEqual(collectionsAt(steady), []);
 });
