@@ -256,24 +256,32 @@ async function writeStream(
   const log = storage.group(group);
   const indexWriter = new IndexWriter(log, before, 3);
   const proof = new PurgeProof(log, snapshot.snapshot);
+  /** The previous chunk's write, which runs while the next chunk is read. */
+  let writing = Promise.resolve();
   try {
     const outcome = await restore.copy(async (records, state) => {
-      const stored = storage.persist([{ group, records }]);
-      const indexed = indexWriter.add(records, stored);
-      await Promise.allSettled([stored, indexed]);
-      await Promise.all([stored, indexed]);
-      proof.add(records);
-      log.recordCommitIndex(tailAfterAll(before, records).index);
+      await writing;
       // A segment starts only between two writes.
       const index = state.appliedIndex;
       if (log.checkpointDue(index) === index)
         await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
+      const stored = storage.persist([{ group, records }]);
+      writing = stored.then(() => {
+        log.recordCommitIndex(tailAfterAll(before, records).index);
+        // A full segment is sealed after its write has resolved, and before the next write.
+        return storage.persist([]);
+      });
+      writing.catch(ignoreFailure);
+      await indexWriter.add(records, stored);
+      proof.add(records);
     });
+    await writing;
     await indexWriter.finish();
     await indexWriter.compact();
     await proof.finish(indexWriter);
     return outcome;
   } finally {
+    await writing.catch(ignoreFailure);
     await indexWriter.close();
   }
 }
