@@ -9,6 +9,10 @@ export const THREAD_LIMITS = {
    * more busy.
    */
   defaultThreadsMax: 8,
+  /** The default thread count leaves this much memory to the rest of the node, besides its cache and open segments. */
+  threadlessNodeBytes: 256 * MiB,
+  /** The memory that the default count allows for each thread. One that runs filtered reads takes about 35 MiB. */
+  threadBytes: 64 * MiB,
   /** The heap of one thread. Decoding the largest batch takes about 200 MiB. */
   threadHeapBytes: 384 * MiB,
   /** A thread that holds more than this after decoding a batch collects its garbage. */

@@ -142,7 +142,7 @@ export const SERVER_OPTIONS = {
     argument: 'N',
     group: 'Cluster',
     summary: 'worker threads for scans, encoding and large batches; 0 to disable',
-    defaultInWords: 'one per core, up to 8',
+    defaultInWords: 'one per core, up to 8, if memory allows',
   },
   'watchdog-timeout': {
     argument: 'DURATION',

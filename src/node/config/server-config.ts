@@ -61,7 +61,10 @@ export interface ServerConfig {
   readonly electionTimeoutMs: number;
   /** At most half of the election timeout. */
   readonly heartbeatIntervalMs: number;
-  /** The maximum number of worker threads for reads and large batches, or 0. Default: one per core, up to 8. */
+  /**
+   * The maximum number of worker threads for reads and large batches, or 0. Default: one per core, up to 8, if memory
+   * allows.
+   */
   readonly threads?: number | undefined;
   /** Abort the process if the main thread hangs for this duration. Undefined disables the watchdog. */
   readonly watchdogTimeoutMs: number | undefined;
