@@ -60,7 +60,7 @@ export interface NodeBackend {
   view(): ClusterView;
   versionView(): Pick<ClusterView, 'cluster'>;
   readonly accounts: KnownAccounts;
-  readiness(): Readiness;
+  readiness(probe?: { readonly joined: boolean }): Readiness;
   /** Throws NOT_READY while the node is starting. */
   requireFormation(): Formation;
   /** Throws NOT_READY while the cluster is forming. */
@@ -114,7 +114,7 @@ export class ApiServers {
     });
     this.http = new HttpServer({
       ...connectionBudget(metrics),
-      readiness: () => node.readiness(),
+      readiness: (probe) => node.readiness(probe),
       exposition: () => metrics.exposition(),
       certificates: proxies === undefined ? security?.certificates : undefined,
       proxy: proxies && { proxies, onHttp2: (socket) => this.server.adopt(socket) },

@@ -6,6 +6,7 @@ import { STREAM_KIND } from '../machine/stream/index.js';
 import type { Founded } from '../peer/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
+import { FirstCopy } from './first-copy.js';
 import type { NodeParts } from './node-parts.js';
 
 /**
@@ -25,5 +26,6 @@ export async function joinCluster({ storage, directory }: NodeParts, self: Membe
   for (const group of [CLUSTER_GROUP, DEFAULT_GROUP]) await create(group, founded.membership);
   await directory.updateMembers(clusterId, self, founded);
   if (founded.migratedKeys !== undefined) await directory.known.pin(founded.migratedKeys);
+  if (!founded.membership.voters.includes(self.actor)) await new FirstCopy(directory).begin();
   await directory.joinCluster(clusterId);
 }

@@ -22,6 +22,7 @@ import { formatAddress } from './config/index.js';
 import { checkCopyAtStart } from './diagnostics/copy-checks.js';
 import { DirectoryOrigin } from './directory-origin.js';
 import { DiskFailover } from './disk-failover.js';
+import { FirstCopy } from './first-copy.js';
 import { createInitialAdmin } from './initial-admin.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
@@ -53,6 +54,7 @@ export class FlotillaNode implements NodeBackend {
   private readonly status: StatusLog | undefined;
   private readonly servers: ApiServers;
   private readonly unsecured: UnsecuredStartGuard;
+  private readonly firstCopy: FirstCopy;
   private readonly forming = new AbortController();
   private phase: Phase = 'forming';
   private self: Member;
@@ -85,6 +87,7 @@ export class FlotillaNode implements NodeBackend {
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
     this.unsecured = new UnsecuredStartGuard(parts);
+    this.firstCopy = new FirstCopy(directory);
     this.servers = new ApiServers(parts, this, this.status);
     mirrorBudgets(parts.metrics, this.servers.budgets());
     parts.metrics.onCollect(() => parts.metrics.diskHangSeconds.set((parts.diskMonitor.hang?.durationMs ?? 0) / 1000));
@@ -341,8 +344,9 @@ export class FlotillaNode implements NodeBackend {
     this.parts.logging
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
-    // A failing disk is reported elsewhere, and `doctor` repeats both checks.
     await Promise.all([
+      this.firstCopy.follow(member.replication, this.self, isServing),
+      // A failing disk is reported elsewhere, and `doctor` repeats both checks.
       this.backup?.checkAtStart().catch(ignoreFailure),
       this.warnIfCopied(member, isServing).catch(ignoreFailure),
     ]);
@@ -364,8 +368,9 @@ export class FlotillaNode implements NodeBackend {
   }
 
   /** The result for `/readyz`. */
-  readiness(): Readiness {
-    const reasons = this.reasonsNotReady();
+  readiness({ joined = false } = {}): Readiness {
+    const reasons = [...this.reasonsNotReady()];
+    if (joined && reasons.length === 0) reasons.push(...this.firstCopy.reasons);
     const warnings = [...this.parts.space.warnings, ...(this.member?.warnings ?? [])];
     const { problem } = this.parts.diskMonitor;
     if (problem !== undefined) warnings.unshift(problem);

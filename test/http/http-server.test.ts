@@ -83,6 +83,13 @@ describe('HTTP server', () => {
     assert.equal(later.headers.get('cache-control'), 'no-store');
   });
 
+  it('/readyz requires a complete first copy only with the parameter joined', async () => {
+    const port = await start({ readiness: ({ joined }) => ({ ready: !joined, reasons: [] }) });
+    const expected = { '': 200, '?verbose': 200, '?joined=false': 200, '?joined': 503, '?joined=true': 503 };
+    for (const [query, status] of Object.entries(expected))
+      assert.equal((await get(port, `/readyz${query}`)).status, status, query);
+  });
+
   it('/metrics returns the output and content type of the registry', async () => {
     const response = await get(await start(), '/metrics');
     assert.deepEqual([response.status, await response.text()], [200, 'flotilla_up 1\n']);

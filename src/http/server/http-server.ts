@@ -31,8 +31,8 @@ export interface Readiness {
 }
 
 export interface HttpServerOptions extends HttpConnectionOptions {
-  /** Called for each /readyz request. */
-  readonly readiness: () => Readiness;
+  /** Called for each /readyz request. With `joined`, a new node must also have copied its replicas. */
+  readonly readiness: (probe: { readonly joined: boolean }) => Readiness;
   /** Called to serve /metrics. */
   readonly exposition: () => Promise<{ readonly contentType: string; readonly body: string }>;
   /** The TLS certificates. If absent, the server uses plain HTTP. */
@@ -212,8 +212,9 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
     {
       method: 'GET',
       path: '/readyz',
-      run: async ({ headers }) => {
-        const { warnings = [], ...probed } = readiness();
+      run: async ({ headers, query }) => {
+        const joined = query.has('joined') && query.get('joined') !== 'false';
+        const { warnings = [], ...probed } = readiness({ joined });
         // Warnings contain stream names, so they require authorization.
         return readinessResponse({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
       },
