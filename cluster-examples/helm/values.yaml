@@ -38,6 +38,7 @@ extraArgs: []
 extraEnv: []
 
 storage:
+  # To change this later, follow the README's steps.
   size: 10Gi
   # Empty selects the default storage class.
   className: ""
@@ -48,6 +49,8 @@ resources:
     memory: 512Mi
   limits:
     memory: 1Gi
+# The resources of the rollout, backup and maintenance pods. A namespace with a ResourceQuota may require them.
+jobResources: {}
 
 # "required" puts each pod on its own Kubernetes node. Use "preferred" on a development cluster.
 antiAffinity: required

@@ -53,6 +53,14 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
+{{/* Every container except the nodes. With --reuse-values, the values of an earlier chart have no "jobResources". */}}
+{{- define "flotilla.jobContainer" -}}
+{{ include "flotilla.container" . }}
+{{- with .Values.jobResources }}
+resources: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/* For the CLI, which must trust both keys while the nodes change from one to the other. */}}
 {{- define "flotilla.clusterKeys" -}}
 /etc/flotilla/cluster.key{{ if .Values.clusterKey.secondKey }},/etc/flotilla/second.key{{ end }}

@@ -22,7 +22,7 @@ spec:
           restartPolicy: Never
           containers:
             - name: backup
-              {{- include "flotilla.container" . | nindent 14 }}
+              {{- include "flotilla.jobContainer" . | nindent 14 }}
               # A restored or recovered cluster cannot continue the old backup, so it gets a directory next to it. The
               # incarnation of the default stream identifies the cluster, and is part of its subdirectory's name.
               command:
@@ -83,7 +83,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: bind
-          {{- include "flotilla.container" . | nindent 10 }}
+          {{- include "flotilla.jobContainer" . | nindent 10 }}
           command: [test, -w, /backup]
           volumeMounts:
             - { name: backup, mountPath: /backup }

@@ -12,7 +12,7 @@ spec:
   {{- include "flotilla.bucketAccount" $ | nindent 2 }}
   containers:
     - name: maintenance
-      {{- include "flotilla.container" $ | nindent 6 }}
+      {{- include "flotilla.jobContainer" $ | nindent 6 }}
       {{- include "flotilla.bucketCredentials" $ | nindent 6 }}
       command: [tini, --, sleep, infinity]
       volumeMounts:

@@ -63,7 +63,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: rollout
-          {{- include "flotilla.container" . | nindent 10 }}
+          {{- include "flotilla.jobContainer" . | nindent 10 }}
           command: [tini, --, node]
           args: [/opt/rollout/rollout.mjs, {{ quote .Release.Namespace }}, {{ quote $set }}, /var/run/account]
           env:

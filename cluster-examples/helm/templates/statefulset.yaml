@@ -104,8 +104,9 @@ spec:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget counts ready pods, so a new node must not be ready while it copies its streams.
           readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            httpGet: { path: "/readyz?joined", port: https, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}

@@ -43,6 +43,36 @@ test('selectors match the nodes but not the backup job, and unready nodes have D
   assert.equal(StatefulSet.spec.podManagementPolicy, 'Parallel');
 });
 
+test('the README installs the version of the chart, and names no other image tag', () => {
+  const tags = readFileSync(join(CHART, 'README.md'), 'utf8').matchAll(/(?:\$IMAGE:|image\.tag=)"?([^\s"]+)/g);
+  assert.deepEqual([...new Set([...tags].map(([, tag]) => tag))], [VERSION, '$VERSION']);
+});
+
+test('a pod is not ready, and so does not count for the disruption budget, before its first copy', async () => {
+  const { StatefulSet } = await render('replicas=3');
+  assert.equal(StatefulSet.spec.template.spec.containers[0].readinessProbe.httpGet.path, '/readyz?joined');
+});
+
+test('jobResources applies to every container except the nodes, and may be missing', async () => {
+  const limitsOf = async (values) => {
+    const all = `${EVERYTHING},maintenance.actor=1,${values}`;
+    const [{ StatefulSet, CronJob, Job, Pod }, bind] = [
+      await render(`${all},backup.existingClaim=own`),
+      await render(`${all},rollout.enabled=false`),
+    ];
+    const pods = [StatefulSet, CronJob.spec.jobTemplate, Job, bind.Job].map(({ spec }) => spec.template);
+    return [...pods, Pod].map(
+      ({ spec }) => `${spec.containers[0].name} ${spec.containers[0].resources?.limits.memory}`,
+    );
+  };
+  const expected = (limit) => [
+    'flotilla 1Gi',
+    ...['backup', 'rollout', 'bind', 'maintenance'].map((name) => `${name} ${limit}`),
+  ];
+  assert.deepEqual(await limitsOf('jobResources.limits.memory=2Gi'), expected('2Gi'));
+  assert.deepEqual(await limitsOf('jobResources=null'), expected(undefined));
+});
+
 test('the listen address and the user can be changed for IPv6 and OpenShift', async () => {
   const { StatefulSet, CronJob, Job } = await render(`${EVERYTHING},listenAddress=::,user.fixed=false`);
   assert.equal(StatefulSet.spec.template.spec.containers[0].args[0], '--host=::');
