@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLong, runsAlone, SETS, secondsOf } from './sets.mjs';
+import { isForRelease, isLong, runsAlone, SETS, secondsOf } from './sets.mjs';
 
 /** The prefixes of the long tests that every run includes. */
 export const ALWAYS = [
@@ -39,9 +39,10 @@ export const BUDGET_MINUTES = 28;
 
 /**
  * Selects the standard tests that `npm test` does not run, those in `ALWAYS`, and as many of the changed long tests as
- * fit the budget, shortest first. `omitted` lists the changed ones that do not fit.
+ * fit the budget, shortest first. `omitted` lists the changed ones that do not fit. Release tests are in neither list.
  */
-export function ciSet(files, changed) {
+export function ciSet(all, changed) {
+  const files = all.filter((file) => !isForRelease(file));
   const isFixed = (file) => (isLong(file) ? ALWAYS.some((prefix) => file.startsWith(prefix)) : !SETS.quick(file));
   const selected = files.filter(isFixed);
   const omitted = [];

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DURATIONS } from './durations.mjs';
 
-const LONG = /^test\/(cluster|house|package)\/|\.(long|alone)\.test\.ts$/;
+const LONG = /^test\/(cluster|house|package)\/|\.(long|alone|release)\.test\.ts$/;
 /** The layers whose tests need no build. */
 const UNIT = /^test\/(base|event|grpc|machine|raft|raft-group|service|stream|testing|web|wire)\//;
 const SCALABLE = /^import .*\/(scale|fast-check)\.js';$/m;
@@ -33,6 +33,11 @@ export const SETS = {
 
 export function isLong(file) {
   return LONG.test(file);
+}
+
+/** Whether the file needs programs that only `.ci/run --release` installs. */
+export function isForRelease(file) {
+  return file.endsWith('.release.test.ts');
 }
 
 /** Whether the file saturates the machine, or fails if a node is starved of CPU time. */

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../ci-set.mjs';
-import { batchesOf, SETS, secondsOf } from '../sets.mjs';
+import { batchesOf, isForRelease, SETS, secondsOf } from '../sets.mjs';
 import { scratchDirectory } from '../storage/fixture.js';
 import { houseFiles } from './tidy-rules.js';
 
@@ -60,12 +60,21 @@ test('CI adds a changed long test, and no other', () => {
   assert.deepEqual(ciSet(files, [files[1]]), { selected: files.slice(1), omitted: [] });
 });
 
+test('CI never selects the tests whose programs only a release installs', () => {
+  const files = ['image', 'kubernetes'].map((name) => `test/cluster/deployment/${name}.release.test.ts`);
+  assert.deepEqual(without(files, listed('all')), []);
+  assert.deepEqual(ciSet(files, files), { selected: [], omitted: [] });
+});
+
 test('if every file has changed, CI keeps its budget and reports the longest ones as omitted', () => {
   const fixed = ciSet(ALL, []).selected;
   const { selected, omitted } = ciSet(ALL, ALL);
   assert.ok(minutesOf(selected) <= Math.max(BUDGET_MINUTES, minutesOf(fixed)));
   assert.deepEqual(without(fixed, selected), []);
-  assert.deepEqual([...ALL.filter(SETS.quick), ...selected, ...omitted].sort(), ALL.toSorted());
+  assert.deepEqual(
+    [...ALL.filter(SETS.quick), ...selected, ...omitted, ...ALL.filter(isForRelease)].sort(),
+    ALL.toSorted(),
+  );
   const each = (files: string[]) => files.map((file) => minutesOf([file]));
   assert.ok(Math.max(...each(without(selected, fixed))) <= Math.min(...each(omitted)));
 });

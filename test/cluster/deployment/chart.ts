@@ -54,12 +54,14 @@ export function createPod(folder, name, { containers: [container], volumes, secu
   const local = (text) =>
     text
       .replace(/\$\((\w+)\)/g, (_, variable) => env[variable])
-      .replace(/shop-flotilla-(\d)\.shop-flotilla-nodes\.events\.svc\.cluster\.local/g, (_, n) => addressOf(n))
+      .replace(/(?:shop-)?flotilla-(\d)\.(?:shop-)?flotilla-nodes\.[\w-]+\.svc\.cluster\.local/g, (_, n) =>
+        addressOf(n),
+      )
       .replace('0.0.0.0', addressOf(name.at(-1)))
       .replace(/(^|[=,])\//g, `$1${root}/`);
   for (const { name: variable, value, valueFrom } of container.env ?? [])
     env[variable] = valueFrom?.fieldRef.fieldPath === 'metadata.name' ? name : local(value);
-  return ([program, ...args] = [...container.command, ...container.args]) =>
+  return ([program, ...args] = [...container.command, ...(container.args ?? [])]) =>
     new CommandProcess(program, args.map(local), {
       env,
       cwd: root,
@@ -68,9 +70,9 @@ export function createPod(folder, name, { containers: [container], volumes, secu
 }
 
 /** Creates a directory for pods, with the commands of the image. The caller removes it. */
-export function podFolder() {
+export function podFolder(command = COMMAND) {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-helm-'));
   chmodSync(folder, 0o755);
-  writeFileSync(join(folder, 'flotilla'), `#!/bin/sh\nexec '${process.execPath}' '${COMMAND}' "$@"\n`, { mode: 0o755 });
+  writeFileSync(join(folder, 'flotilla'), `#!/bin/sh\nexec '${process.execPath}' '${command}' "$@"\n`, { mode: 0o755 });
   return folder;
 }

@@ -5,11 +5,13 @@ import { assertNoWarnings } from '../../support/warnings.js';
 
 export const EXAMPLES = join(ROOT, 'cluster-examples');
 
-/** Runs a program from the PATH, or one that .ci/run has installed from conda-forge. */
+const installed = (name) => join(ROOT, '.setup', name, 'bin');
+/** Adds the programs that .ci/run installs from conda-forge. Its kubectl comes first, to match the API server. */
+export const PATH = [installed('kubernetes'), process.env['PATH'], ...['helm', 'actionlint'].map(installed)].join(
+  delimiter,
+);
+
 export function run(program, ...args) {
-  const PATH = [process.env['PATH'], ...['helm', 'actionlint'].map((name) => join(ROOT, '.setup', name, 'bin'))].join(
-    delimiter,
-  );
   return new CommandProcess(program, args, { env: { PATH } }).result();
 }
 
