@@ -23,6 +23,7 @@ export * from './identifiers.js';
 export * from './limits.js';
 export * from './min-heap.js';
 export * from './nested-json.js';
+export * from './package-version.js';
 export * from './page.js';
 export * from './process-warning.js';
 export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js';

@@ -1,5 +1,4 @@
-import { createRequire } from 'node:module';
+import { PACKAGE_VERSION } from '../base/index.js';
 
-/** The package version. `package.json` is resolved by package name, which works in the source, build and bundle. */
-export const VERSION = (createRequire(import.meta.url)('flotilla/package.json') as { readonly version: string })
-  .version;
+/** The package version. */
+export const VERSION: string = PACKAGE_VERSION;

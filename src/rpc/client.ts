@@ -5,7 +5,7 @@ import {
   type Metadata,
   type ServiceDefinition,
 } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS, present } from '../base/index.js';
+import { FlotillaError, LIMITS, PACKAGE_VERSION, present } from '../base/index.js';
 import { encodeMessage, proto } from '../wire/index.js';
 import { CallToken } from './call-token.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
@@ -17,7 +17,7 @@ import {
   deferToNextTurn,
   ResponseReadAhead,
 } from './client-call.js';
-import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
+import { CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelLimits, clientOptions } from './connections.js';
 import { Dialer, requestMemory } from './grpc-internals/index.js';
@@ -220,7 +220,7 @@ export class RpcClient<Service extends RpcService> {
 
   private metadata({ metadata }: CallOptions): Metadata {
     return metadataOf({
-      [CLIENT_VERSION_HEADER]: CLIENT_VERSION,
+      [CLIENT_VERSION_HEADER]: PACKAGE_VERSION,
       ...this.security.headers,
       ...this.cluster.headers,
       ...metadata,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { type ClientOptions, FlotillaClient, type Retry } from '../../src/client/index.js';
-import { VERSION } from '../../src/node/version.js';
 import { failureToProto } from '../../src/wire/index.js';
 import { startFixture } from '../rpc/rpc-fixture.js';
 
@@ -44,7 +44,8 @@ async function connect(context: TestContext, options: ClientOptions) {
 test('the client sends its package version', async (context) => {
   const { client, versions } = await connect(context, {});
   await client.produce(EVENT);
-  assert.deepEqual([...versions], [VERSION]);
+  const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
+  assert.deepEqual([...versions], [version]);
 });
 
 test('a resend is reported to onRetry and on the receipt', async (context) => {

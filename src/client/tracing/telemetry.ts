@@ -8,8 +8,7 @@ import type {
   TextMapPropagator,
   TracerProvider,
 } from '@opentelemetry/api';
-import { FlotillaError, messageOf } from '../../base/index.js';
-import { CLIENT_VERSION } from '../../rpc/index.js';
+import { FlotillaError, messageOf, PACKAGE_VERSION } from '../../base/index.js';
 
 // Every copy of @opentelemetry/api 1.x in a process shares its state through these two symbols. Using them instead of
 // importing the package means that there is nothing to load, and nothing for a bundler to resolve (ADR 26).
@@ -70,7 +69,7 @@ export class Telemetry {
       'messaging.destination.name': stream,
       ...options.attributes,
     };
-    const tracer = this.provider.getTracer('flotilla', CLIENT_VERSION);
+    const tracer = this.provider.getTracer('flotilla', PACKAGE_VERSION);
     const span = tracer.startSpan(`${operation} ${stream}`, { ...options, attributes }, parent);
     return [span, parent.setValue(SPAN, span)];
   }

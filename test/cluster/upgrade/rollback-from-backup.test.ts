@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { CLIENT_VERSION } from '../../../src/rpc/index.js';
+import { PACKAGE_VERSION } from '../../../src/base/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { blocksOf } from '../../support/docs.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -18,7 +18,7 @@ const PAGE = 'operations/upgrading.md';
 const TIME = '2020-01-01T09:00:00.000Z';
 
 test('the manual states the cluster version of this release', () => {
-  const row = `| ${CLIENT_VERSION} | ${SUPPORTED_VERSIONS.highest} |`;
+  const row = `| ${PACKAGE_VERSION} | ${SUPPORTED_VERSIONS.highest} |`;
   const text = readFileSync(join(ROOT, 'docs', PAGE), 'utf8');
   assert.ok(text.includes(row), `${PAGE} lacks the row ${row}; also review its section "Roll back"`);
 });
