@@ -10,7 +10,6 @@ const OUTPUT_CHARACTERS_MAX = 20_000;
 /** The minimum timeout for loading a file, which includes starting the process. */
 const LOADING_TIMEOUT_MS = 300_000;
 const NODE_ARGUMENTS = [
-  '--enable-source-maps',
   // `collectGarbage` needs it on a version of Node.js whose V8 flags are untested.
   '--expose-gc',
   '--require',

@@ -2,6 +2,8 @@
  * The entry point of a test process. Runs the compiled files of TEST_BATCH in order, and tells run.mjs which test is
  * running. The messages are synchronous, so they arrive even if the test then blocks the thread.
  */
+import module from 'node:module';
+import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
@@ -9,6 +11,8 @@ import { FILE_MARKER, send } from './batch-reporter.mjs';
 
 const files = JSON.parse(process.env['TEST_BATCH']);
 Reflect.deleteProperty(process.env, 'TEST_BATCH');
+// Node.js 20 has no compile cache.
+module.enableCompileCache?.(join(process.env['COMPILED_TESTS'], 'v8'));
 
 // The test harness reports an error outside a test only at exit, and without its stack.
 for (const event of ['uncaughtExceptionMonitor', 'unhandledRejection']) {

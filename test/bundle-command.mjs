@@ -1,35 +1,72 @@
 /**
  * The tests start the command hundreds of times, and much of each start goes into loading 400 modules. This
- * bundles the built command and its JavaScript dependencies into one script for support/processes/bundled-command.cjs.
+ * bundles the built command and its JavaScript dependencies into one script for support/processes/run-bundle.cjs.
  * The tests of the package, the examples and the docs, and all soak tests, run the command as it ships.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { build } from 'esbuild';
 
-/** Some dependencies find their proto files through `__dirname`. */
-const originalDirectories = {
-  name: 'original-directories',
-  setup: (builder) =>
-    builder.onLoad({ filter: /node_modules.*\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll(/\b__dirname\b/g, () => JSON.stringify(dirname(path))),
-    })),
-};
+/** The script receives the checkout's path as `checkout`, so it still works after the checkout has moved. */
+const BANNER = `'use strict';
+const inCheckout = (path) => require('node:path').join(checkout, path);
+const mainUrl = require('node:url').pathToFileURL(inCheckout('dist/bin/main.js')).href;`;
 
 /** Returns the path of the bundle, or undefined if the command is not built. */
 export async function bundleCommand(root) {
   const stamp = join(root, 'dist/.built-from');
   if (!existsSync(stamp)) return undefined;
   const folder = join(root, '.setup/command');
-  const name = `${readFileSync(stamp, 'utf8').trim()}.cjs`;
+  const hash = createHash('sha256')
+    .update(readFileSync(stamp))
+    .update(readFileSync(new URL(import.meta.url)));
+  const name = `${hash.digest('hex')}.cjs`;
   const path = join(folder, name);
   if (existsSync(path)) return path;
+  const script = await scriptOf(root);
+  mkdirSync(folder, { recursive: true });
+  for (const old of readdirSync(folder)) if (!old.startsWith(name)) rmSync(join(folder, old), { force: true });
+  writeFileSync(`${path}.${process.pid}`, script);
+  renameSync(`${path}.${process.pid}`, path);
+  return path;
+}
+
+/**
+ * Returns arguments of `node` that save CPU time in a short-lived command. conda-forge builds Node.js without a startup
+ * snapshot, so each process would compile Node's own modules; the snapshot of an empty script contains them. It is
+ * valid for one set of V8 flags. This flag delays optimization, like `OPTIMISE_LATE` in cluster-node.ts on Node.js 20.
+ */
+export function quickStartArguments(bundle) {
+  if (process.features.cached_builtins || !process.versions.node.startsWith('24.')) return [];
+  const flag = '--invocation-count-for-turbofan=10000';
+  const path = `${bundle}.snapshot-${process.version}`;
+  if (!existsSync(path)) {
+    const [script, blob] = [`${bundle}.empty.js`, `${path}.${process.pid}`];
+    writeFileSync(script, '');
+    execFileSync(process.execPath, [flag, `--snapshot-blob=${blob}`, '--build-snapshot', script]);
+    renameSync(blob, path);
+  }
+  return [flag, `--snapshot-blob=${path}`];
+}
+
+/** Returns the command of a built checkout as one script. Its worker threads must be in dist/bin. */
+export async function scriptOf(root) {
   const { outputFiles } = await build({
     stdin: { contents: entryPoint(root), resolveDir: join(root, 'dist/cli') },
     bundle: true,
     write: false,
-    banner: { js: "'use strict';" },
+    banner: { js: BANNER },
     minifyWhitespace: true,
     lineLimit: 200,
     legalComments: 'none',
@@ -38,14 +75,19 @@ export async function bundleCommand(root) {
     target: 'node20.19',
     supported: { 'dynamic-import': false },
     external: ['classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'snappy', 'tinypool'],
-    define: { 'import.meta.url': JSON.stringify(pathToFileURL(join(root, 'dist/bin/main.js'))) },
-    plugins: [originalDirectories],
+    define: { 'import.meta.url': 'mainUrl' },
+    plugins: [originalDirectories(realpathSync(root))],
   });
-  mkdirSync(folder, { recursive: true });
-  for (const old of readdirSync(folder)) if (!old.startsWith(name)) rmSync(join(folder, old), { force: true });
-  writeFileSync(`${path}.${process.pid}`, outputFiles[0].text);
-  renameSync(`${path}.${process.pid}`, path);
-  return path;
+  return outputFiles[0].text;
+}
+
+/** Some dependencies find their proto files through `__dirname`. */
+function originalDirectories(root) {
+  const load = ({ path }) => {
+    const directory = `inCheckout(${JSON.stringify(relative(root, dirname(path)))})`;
+    return { contents: readFileSync(path, 'utf8').replaceAll(/\b__dirname\b/g, () => directory) };
+  };
+  return { name: 'original-directories', setup: (builder) => builder.onLoad({ filter: /node_modules.*\.js$/ }, load) };
 }
 
 /** A script cannot use `await` at the top level. */

@@ -4,6 +4,7 @@
  */
 import {
   copyFileSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -12,6 +13,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { SourceMap } from 'node:module';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { transform } from 'esbuild';
@@ -38,6 +40,19 @@ export async function compile() {
   const isStale = (path) => changedMs(compiledPath(path)) <= Math.max(settingsMs, changedMs(join(ROOT, path)));
   const tsconfigRaw = readFileSync(join(ROOT, 'tsconfig.json'), 'utf8');
   await Promise.all(sources.filter(isStale).map((path) => compileFile(path, tsconfigRaw)));
+  // Node.js reads the nearest manifest again for every import, and the project's has a long list of exports.
+  replace(join(OUTPUT, 'package.json'), (path) => writeFileSync(path, '{"type":"module"}\n'));
+}
+
+/** Points the stack traces in a text to the sources. `--enable-source-maps` would load every map in every process. */
+export function withSourcePositions(text) {
+  return text.replace(/(file:\/\/\/\S+\.js):(\d+):(\d+)/g, (position, url, line, column) => {
+    const path = `${fileURLToPath(url)}.map`;
+    if (!existsSync(path)) return position;
+    const entry = new SourceMap(JSON.parse(readFileSync(path, 'utf8'))).findEntry(line - 1, column - 1);
+    if (entry.originalSource === undefined) return position;
+    return `${join(dirname(path), entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
+  });
 }
 
 async function compileFile(source, tsconfigRaw) {

@@ -1,5 +1,5 @@
 /**
- * Runs the tests: `node test/run.mjs [--list | --record] [all | quick | standard | long | ci | unit | soak | PATH …]`.
+ * Runs the tests: `node test/run.mjs [--list | --record] [SET | PATH …]`.
  * A path is a test file or a directory; sets.mjs and ci-set.mjs define the sets. `--list` prints the files instead of
  * running them. `--record` stores their durations in durations.json.
  *
@@ -14,9 +14,9 @@ import { join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
-import { bundleCommand } from './bundle-command.mjs';
+import { bundleCommand, quickStartArguments } from './bundle-command.mjs';
 import { changedTests, ciSet, defaultBase } from './ci-set.mjs';
-import { compile, compiledPath } from './compile.mjs';
+import { compile, compiledPath, withSourcePositions } from './compile.mjs';
 import { recordDurations } from './durations.mjs';
 import { batchesOf, isLong, runsAlone, SETS } from './sets.mjs';
 
@@ -53,6 +53,7 @@ async function main([first, ...rest]) {
   if (args[0] === 'soak') process.env['SOAK'] = '1';
   const [bundle = ''] = await Promise.all([process.env['SOAK'] ? undefined : bundleCommand(ROOT), compile()]);
   process.env['COMMAND_BUNDLE'] = bundle;
+  process.env['QUICK_START'] = JSON.stringify(bundle === '' ? [] : quickStartArguments(bundle));
 
   const results = [];
   const onResult = (result) => {
@@ -105,8 +106,8 @@ function countsOf(results) {
 function summarize(results, fileCount) {
   const failed = results.filter(({ failures }) => failures.length > 0);
   for (const { file, failures, output } of failed) {
-    for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${details}`);
-    if (output !== '') console.log(`\n--- Output of ${file}\n${output.trimEnd()}`);
+    for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${withSourcePositions(details)}`);
+    if (output !== '') console.log(`\n--- Output of ${file}\n${withSourcePositions(output.trimEnd())}`);
   }
   console.log();
   // Repeat the failures in short, because some CI systems keep only the end of the output.

@@ -1,11 +1,11 @@
 /**
- * Preloaded into test processes. The test harness of Node 20 installs an async hook that records every promise, to
+ * Preloaded into test processes. The test harness of Node.js installs an async hook that records every promise, to
  * attribute uncaught errors to a test. That doubles the run time of tests that create millions of promises. This file
  * limits the hook to the tests themselves. An uncaught error then fails the file instead of one test.
  */
 const hooks = require('node:async_hooks');
 
-if (process.versions.node.startsWith('20.') && process.argv[1]?.endsWith('batch.mjs')) {
+if (/^2[024]\./.test(process.versions.node) && process.argv[1]?.endsWith('batch.mjs')) {
   const { AsyncResource, createHook } = hooks;
   let onResource;
   hooks.createHook = ({ init }) => {

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { missEvent } from '../../test/cluster/compat/version-6-calls.js';
 import { Receiver } from '../../test/support/clients/receiver.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
-import { CommandProcess } from '../../test/support/processes/command-process.js';
+import { CommandProcess, commandOf } from '../../test/support/processes/command-process.js';
 import { until } from '../../test/support/until.js';
 import { unpack } from '../../test/upgrade/fixtures.js';
 import { importBuilt } from './cli-flags.js';
@@ -234,7 +234,7 @@ export class JsonKeys {
     const name = this.commands.find((each) => `${line} `.startsWith(`${each} `) && isLeaf(each));
     if (name === undefined) return;
     const output = await until(`"${line}" prints its result`, async () => {
-      const args = [join(this.root, 'cli/flotilla.cjs'), ...line.split(' '), ...options];
+      const args = [commandOf(this.root), ...line.split(' '), ...options];
       const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, {
         cwd,
         env: { XDG_CONFIG_HOME: cwd },

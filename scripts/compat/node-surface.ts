@@ -1,7 +1,7 @@
-import { join } from 'node:path';
 import type { Schema } from '../../src/http/openapi/schema.js';
 import { Cluster, type ClusterOptions } from '../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
+import { commandOf } from '../../test/support/processes/command-process.js';
 import { cliFlags } from './cli-flags.js';
 import { JsonKeys } from './json-keys.js';
 
@@ -45,7 +45,7 @@ async function withNodes<Result>(
 ): Promise<Result> {
   const cluster = await Cluster.plan(options);
   try {
-    for (const node of cluster.nodes) node.program = [join(root, 'cli/flotilla.cjs')];
+    for (const node of cluster.nodes) node.program = [commandOf(root)];
     return await use(cluster);
   } finally {
     await cluster.close();

@@ -1,21 +1,26 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { importBuilt } from '../../../scripts/compat/cli-flags.js';
 import type * as client from '../../../src/client/index.js';
+import { scriptOf } from '../../bundle-command.mjs';
 import { ROOT } from '../../support/processes/command-process.js';
 
 export const LAST_RELEASE = '68dee4a';
 
 const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');
+const MAIN = `import { fileURLToPath } from 'node:url';
+import { runBundle } from './run-bundle.cjs';
+runBundle(...['command.cjs', '../..'].map((path) => fileURLToPath(new URL(path, import.meta.url))));
+`;
 
 /**
  * Builds a release from git history with the dependencies in its lockfile, and returns its directory. To save time, the
- * sources are not type-checked or bundled, and the build is cached.
+ * sources are not type-checked, and the build is cached.
  */
 export async function releaseBuild(commit: string): Promise<string> {
   const cached = join(CACHE, commit);
@@ -38,8 +43,7 @@ export async function releaseBuild(commit: string): Promise<string> {
       outdir: 'dist',
       target: 'node20.19',
     });
-    await mkdir(join(cwd, 'dist/bin'));
-    await writeFile(join(cwd, 'dist/bin/main.js'), "import '../cli/main.js';\n");
+    await addCommand(cwd);
     await rename(cwd, cached);
   } catch (error) {
     await rm(cwd, { recursive: true, force: true });
@@ -47,6 +51,26 @@ export async function releaseBuild(commit: string): Promise<string> {
     if (!existsSync(cached)) throw error;
   }
   return cached;
+}
+
+/** Bundles the command like that of this checkout. Loading its modules one by one takes several times as long. */
+async function addCommand(root: string): Promise<void> {
+  const bin = join(root, 'dist/bin');
+  const files = await readdir(join(root, 'dist/src'), { recursive: true });
+  await build({
+    absWorkingDir: join(root, 'dist/src'),
+    entryPoints: files.filter((path) => /(-worker|watchdog-thread)\.js$/.test(path)),
+    entryNames: '[name]',
+    outdir: bin,
+    bundle: true,
+    packages: 'external',
+    format: 'esm',
+    platform: 'node',
+  });
+  await mkdir(bin, { recursive: true });
+  await writeFile(join(bin, 'command.cjs'), await scriptOf(root));
+  await copyFile(join(ROOT, 'test/support/processes/run-bundle.cjs'), join(bin, 'run-bundle.cjs'));
+  await writeFile(join(bin, 'main.js'), MAIN);
 }
 
 /** The `flotilla/client` entry point of a release, with the current types. */

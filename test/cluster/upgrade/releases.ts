@@ -4,7 +4,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/wire/index.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { COMMAND } from '../../support/processes/command-process.js';
+import { commandOf, ROOT } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 import { filesIn } from '../../upgrade/fixtures.js';
 import { releaseBuild, releasedClient } from '../compat/release-build.js';
@@ -12,7 +12,7 @@ import { releaseBuild, releasedClient } from '../compat/release-build.js';
 export type Release = 'a8c31cb' | 'ad8c9e0' | '9d5ed7a' | '1e824f7' | 'd3fca2f' | '68dee4a' | 'current';
 
 export async function launch(release: Release, nodes: readonly ClusterNode[]): Promise<void> {
-  const program = release === 'current' ? COMMAND : join(await releaseBuild(release), 'cli/flotilla.cjs');
+  const program = commandOf(release === 'current' ? ROOT : await releaseBuild(release));
   for (const node of nodes) {
     node.program = [program];
     node.start();

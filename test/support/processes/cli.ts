@@ -1,7 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND } from './command-process.js';
+import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND, QUICK_START } from './command-process.js';
 
 /** The built CLI, as users run it. Compiling it for each run would take longer than the run itself. */
 export const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));
@@ -33,7 +33,7 @@ export function startCli(
   });
 }
 
-const commandLineOf = (args: readonly string[]): string[] => [QUICK_COMMAND, ...args];
+const commandLineOf = (args: readonly string[]): string[] => [...QUICK_START, QUICK_COMMAND, ...args];
 
 function environmentWith(env: Readonly<Record<string, string>>): NodeJS.ProcessEnv {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));

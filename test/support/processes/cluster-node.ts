@@ -9,7 +9,7 @@ import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../fakes/read-request.js';
 import type { ProxyLaunchOptions } from '../faults/network.js';
 import { IS_SOAK } from '../scale.js';
-import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.js';
+import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND, QUICK_START } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
@@ -130,7 +130,7 @@ export class ClusterNode {
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
     const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, this.runtime];
     const [command = this.runtime, ...prefix] = this.openFiles === undefined ? [] : limited;
-    const v8Flags = this.runtime === process.execPath ? OPTIMISE_LATE : [];
+    const v8Flags = this.runtime === process.execPath ? [...OPTIMISE_LATE, ...QUICK_START] : [];
     const child = spawn(
       command,
       [...prefix, ...v8Flags, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],

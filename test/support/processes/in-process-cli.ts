@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { Readable, Writable } from 'node:stream';
 import { compileFunction } from 'node:vm';
 import { type CliOptions, type CliResult, COMMAND, runCli } from './cli.js';
-import { plainEnvironment } from './command-process.js';
+import { plainEnvironment, ROOT } from './command-process.js';
 
 const BUNDLE = process.env['COMMAND_BUNDLE'];
 const require = createRequire(import.meta.url);
@@ -17,7 +17,7 @@ let main: ReturnType<typeof compileFunction> | undefined;
  */
 export async function callCli(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   if (!BUNDLE) return await runCli(args, options);
-  main ??= compileFunction(readFileSync(BUNDLE, 'utf8'), ['require', 'process'], { filename: BUNDLE });
+  main ??= compileFunction(readFileSync(BUNDLE, 'utf8'), ['require', 'checkout', 'process'], { filename: BUNDLE });
   const stdout: Buffer[] = [];
   const stderr: Buffer[] = [];
   const input = Readable.from([Buffer.from(options.stdin ?? '')], { objectMode: false });
@@ -33,7 +33,7 @@ export async function callCli(args: readonly string[], options: CliOptions = {})
       emitWarning: (message, details) => own.emit('warning', { name: details?.type, message }),
     });
     const standIn = new Proxy(own, { get: (_, name) => (name in own ? own[name] : process[name]) });
-    main?.((name: string) => (/^(node:)?process$/.test(name) ? standIn : require(name)), standIn);
+    main?.((name: string) => (/^(node:)?process$/.test(name) ? standIn : require(name)), ROOT, standIn);
   });
   const stdoutBytes = Buffer.concat(stdout);
   return { code, stdout: stdoutBytes.toString(), stdoutBytes, stderr: Buffer.concat(stderr).toString() };

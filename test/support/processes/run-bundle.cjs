@@ -1,0 +1,20 @@
+const { existsSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
+const { createRequire } = require('node:module');
+const { cachedDataVersionTag } = require('node:v8');
+const { compileFunction } = require('node:vm');
+
+/** Runs a script of test/bundle-command.mjs with V8's code cache. */
+exports.runBundle = (filename, checkout) => {
+  // A cache is valid for one version of V8, one set of flags and one startup snapshot.
+  const cache = `${filename}.v8-${cachedDataVersionTag()}`;
+  const options = existsSync(cache) ? { cachedData: readFileSync(cache) } : { produceCachedData: true };
+  const source = readFileSync(filename, 'utf8');
+  const compile = (more) => compileFunction(source, ['require', 'checkout'], { filename, ...more });
+  let run = compile(options);
+  if (run.cachedDataRejected) run = compile({ produceCachedData: true });
+  if (run.cachedDataProduced) {
+    writeFileSync(`${cache}.${process.pid}`, run.cachedData);
+    renameSync(`${cache}.${process.pid}`, cache);
+  }
+  run(createRequire(filename), checkout);
+};
