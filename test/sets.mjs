@@ -26,7 +26,9 @@ export const SETS = {
   all: () => true,
   quick: (file) => !isLong(file) && (secondsOf([file]) < QUICK_SECONDS || ALWAYS_QUICK.includes(file)),
   standard: (file) => !isLong(file),
+  slow: (file) => !isLong(file) && !SETS.quick(file),
   long: isLong,
+  release: (file) => !SETS.slow(file),
   unit: (file) => UNIT.test(file) && !isLong(file),
   soak: (file) => SCALABLE.test(readFileSync(file, 'utf8')),
 };
