@@ -82,6 +82,7 @@ try {
     target: 'node20.19',
   });
   for (const path of ['dist/client.d.cts', 'LICENSE']) copyFileSync(join(ROOT, path), join(folder, basename(path)));
+  copyFileSync(join(ROOT, 'scripts/release/client-readme.md'), join(folder, 'README.md'));
   writeFileSync(join(folder, 'NOTICE'), notices(metafile));
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest(), undefined, 2)}\n`);
   mkdirSync(destination, { recursive: true });

@@ -8,7 +8,11 @@ export async function projectWith(packages: readonly string[]): Promise<string> 
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-tools-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}');
-  const flags = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline', '--no-engine-strict'];
-  await run('npm', ['install', ...flags, ...packages], { cwd: folder });
+  await install(folder, packages);
   return folder;
+}
+
+export async function install(cwd: string, packages: readonly string[]): Promise<void> {
+  const flags = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline', '--no-engine-strict'];
+  await run('npm', ['install', ...flags, ...packages], { cwd });
 }

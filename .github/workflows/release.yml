@@ -1,0 +1,180 @@
+# Publishes the image, the chart and both packages of a tag. docs/internals/releasing.md lists its variables and secrets.
+name: release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    # Unlike the default, this sets pipefail.
+    shell: bash
+
+env:
+  RELEASE_REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
+  RELEASE_IMAGE: ${{ vars.RELEASE_IMAGE }}
+  RELEASE_CHARTS: ${{ vars.RELEASE_CHARTS }}
+  RELEASE_NPM_SCOPE: ${{ vars.RELEASE_NPM_SCOPE }}
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  pack:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - name: Check the chart's address
+        run: |
+          if [[ $RELEASE_CHARTS != */* || $RELEASE_CHARTS == *://* || $RELEASE_CHARTS == */ ]]; then
+            echo '::error::Set RELEASE_CHARTS to a folder in an OCI registry, as in HOST/OWNER/charts' && exit 1
+          elif [[ $RELEASE_CHARTS/flotilla == "$RELEASE_IMAGE" ]]; then
+            echo '::error::The chart would replace the image; set RELEASE_CHARTS to another folder' && exit 1
+          fi
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "24"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: micromamba create --yes --quiet --prefix "$PWD/.setup/helm" --channel conda-forge kubernetes-helm
+      - run: npm audit --omit=dev
+      # The console bundles some of the development dependencies.
+      - run: npm audit --audit-level=high
+      - run: npm run release -- "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: ${{ runner.temp }}/release
+
+  image:
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, os: ubuntu-24.04 }
+          - { arch: arm64, os: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    env:
+      IMAGE: flotilla:${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: |
+          docker build --tag "$IMAGE" \
+            --label "org.opencontainers.image.source=$RELEASE_REPOSITORY" \
+            --label "org.opencontainers.image.revision=$GITHUB_SHA" \
+            --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" .
+      - run: scripts/test-image.sh "$IMAGE"
+      # The tested image is published, instead of a second build.
+      - run: docker save --output "$RUNNER_TEMP/image.tar" "$IMAGE"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.arch }}
+          path: ${{ runner.temp }}/image.tar
+
+  publish-image-and-chart:
+    needs: [test, pack, image]
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    environment: release
+    permissions:
+      id-token: write
+      attestations: write
+    steps:
+      - uses: actions/download-artifact@v5
+      - run: sha256sum --check SHA256SUMS
+        working-directory: release
+      - uses: mamba-org/setup-micromamba@v2
+      - run: micromamba create --yes --quiet --prefix "$PWD/helm" --channel conda-forge kubernetes-helm
+      - id: image
+        name: Push the image
+        env:
+          USERNAME: ${{ secrets.IMAGE_USERNAME }}
+          PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+        run: |
+          docker login "${RELEASE_IMAGE%%/*}" --username "$USERNAME" --password-stdin <<< "$PASSWORD"
+          image=$RELEASE_IMAGE:${GITHUB_REF_NAME#v}
+          for arch in amd64 arm64; do
+            docker load --input "image-$arch/image.tar"
+            docker tag "flotilla:$arch" "$image-$arch"
+            docker push "$image-$arch"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          digest=$(docker buildx imagetools inspect "$image" --format '{{json .Manifest}}' | jq --raw-output .digest)
+          echo "digest=$digest" >> "$GITHUB_OUTPUT"
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ env.RELEASE_IMAGE }}
+          subject-digest: ${{ steps.image.outputs.digest }}
+          push-to-registry: true
+      - id: chart
+        name: Push the chart
+        env:
+          USERNAME: ${{ secrets.CHART_USERNAME }}
+          PASSWORD: ${{ secrets.CHART_PASSWORD }}
+        run: |
+          docker login "${RELEASE_CHARTS%%/*}" --username "$USERNAME" --password-stdin <<< "$PASSWORD"
+          helm/bin/helm push "release/flotilla-chart-${GITHUB_REF_NAME#v}.tgz" "oci://$RELEASE_CHARTS" \
+            --registry-config "$HOME/.docker/config.json" 2>&1 | tee pushed
+          digest=$(grep --only-matching --max-count 1 'sha256:[0-9a-f]*' pushed)
+          echo "digest=$digest" >> "$GITHUB_OUTPUT"
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ env.RELEASE_CHARTS }}/flotilla
+          subject-digest: ${{ steps.chart.outputs.digest }}
+          push-to-registry: true
+
+  # npm accepts each version only once. With a job for each package, a failed one can run again without the other.
+  publish-package:
+    needs: publish-image-and-chart
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [flotilla, flotilla-client]
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "24"
+      - name: Publish the package
+        env:
+          PACKAGE: ${{ matrix.package }}
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+        run: |
+          # Without a token, npm uses trusted publishing.
+          registry=$(npm config get registry)
+          [[ -z $NPM_TOKEN ]] || npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
+          if [[ $GITHUB_REF_NAME == *-* ]]; then export NPM_CONFIG_TAG=next; fi
+          npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz" --provenance --access public
+
+  publish-files:
+    needs: publish-package
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    permissions:
+      contents: write
+      id-token: write
+      attestations: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-checksums: SHA256SUMS
+      - name: Attach the archives to a release of the repository
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          if [[ $GITHUB_REF_NAME == *-* ]]; then is_prerelease=true; else is_prerelease=false; fi
+          gh release create "$GITHUB_REF_NAME" ./*.tgz SHA256SUMS --repo "$RELEASE_REPOSITORY" --verify-tag \
+            --prerelease="$is_prerelease" --notes "See the [changelog]($RELEASE_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
