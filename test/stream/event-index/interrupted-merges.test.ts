@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
+import { IndexFault } from '../../../src/stream/event-index/tree/folder.js';
 import { IndexTree } from '../../../src/stream/event-index/tree/index-tree.js';
 import { readWith } from '../../service/read-fixture.js';
 import { aggregate, allowFormat, append, deposit, filled, finished, namesIn } from './filled-stream.js';
@@ -51,4 +53,25 @@ test('after a restart, queries do not wait until the files of an unfinished merg
   await cluster.elect(1);
   await cluster.advanceUntil('the files are deleted', 5000, () => namesIn(files, '.part').length <= before.length);
   assert.deepEqual(namesIn(files, '.part'), before);
+});
+
+test('the files of an unfinished merge are deleted although the first attempt fails', async (t) => {
+  const { cluster, files } = await filled(deposit, 4096, 800);
+  await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  cluster.crash(1, 'refused');
+  const content = Buffer.alloc(1);
+  for (let at = 0; at < 20; at++) files.files.set(`999-${at}.part`, { content, synced: content });
+  const { remove } = StoredIndexFolder.prototype;
+  let attempts = 0;
+  t.mock.method(StoredIndexFolder.prototype, 'remove', async function (this: StoredIndexFolder, name: string) {
+    if (name === '999-0.part' && ++attempts === 1) throw new IndexFault('unavailable', 'the disk has failed');
+    await remove.call(this, name);
+  });
+  cluster.start(1);
+  allowFormat(cluster, 3);
+  await cluster.stream(1).index.query(0, () => undefined);
+  await cluster.elect(1);
+  const isClean = () => !namesIn(files, '.part').some((name) => name.startsWith('999-'));
+  await cluster.advanceUntil('the files are deleted', LIMITS.indexRetryMs + 3 * LIMITS.indexTickMs, isClean);
+  assert.equal(attempts, 2);
 });

@@ -167,8 +167,9 @@ export class IndexTree {
   }
 
   /** Deletes the files of no run. Queries need not wait for that, and no new file gets one of their names. */
-  removeLeftovers(): Promise<void> {
-    return this.store.removeUnused(this.store.leftovers.splice(0));
+  async removeLeftovers(): Promise<void> {
+    await this.store.removeUnused(this.store.leftovers);
+    this.store.leftovers = [];
   }
 
   /** Deletes the runs that hold only records up to `removedThrough`. */

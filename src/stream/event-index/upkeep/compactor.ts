@@ -66,8 +66,9 @@ export class Compactor {
   private async compact(tree: IndexTree): Promise<void> {
     const { tasks, status } = this;
     const { log } = this.options;
-    this.isDue = false;
+    // If this fails, the task stays due and is retried.
     await tree.removeLeftovers();
+    this.isDue = false;
     await tree.expire(log.begin.index);
     const isLarge = (inputs: readonly Run[]): boolean => plainBytesOf(inputs) > LIMITS.indexLargeMergeBytes;
     const isAllowed = (inputs: readonly Run[]): boolean =>
