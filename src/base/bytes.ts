@@ -101,12 +101,12 @@ export class ByteSink {
     this.clear();
   }
 
-  /** @internal Replaces a range of the content with the content of `source`, which must not be shorter. */
+  /** @internal Replaces a range of the content with the content of `source`. */
   replace(start: number, end: number, source: ByteSink): void {
     const growth = source.end - (end - start);
     this.reserve(growth);
     const { buffer } = this;
-    if (growth > 0) buffer.copyWithin(end + growth, end, this.end);
+    if (growth !== 0) buffer.copyWithin(end + growth, end, this.end);
     for (let at = 0; at < source.end; at++) buffer[start + at] = source.buffer[at] ?? 0;
     this.end += growth;
   }

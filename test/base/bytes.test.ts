@@ -34,3 +34,19 @@ test('throws on reading past the end and on writing a negative varint', () => {
   assert.throws(() => new ByteSource(sink.bytes).uint32(), /past the end/);
   assert.throws(() => sink.varint(-1), /outside the range/);
 });
+
+test('a range is replaced by shorter or longer content', () => {
+  const sinkOf = (content: Uint8Array): ByteSink => {
+    const sink = new ByteSink(1);
+    sink.append(content, 0, content.length);
+    return sink;
+  };
+  const bytes = fc.uint8Array();
+  fc.assert(
+    fc.property(bytes, bytes, bytes, bytes, (before, old, after, next) => {
+      const sink = sinkOf(Buffer.concat([before, old, after]));
+      sink.replace(before.length, before.length + old.length, sinkOf(next));
+      assert.deepEqual([...sink.bytes], [...before, ...next, ...after]);
+    }),
+  );
+});
