@@ -4,8 +4,8 @@ import type { Pacing } from './pacer.js';
 
 /** With fewer consumers in a round, a pause would add more latency than it saves work. */
 const LOAD_CONSUMERS_MIN = 4;
-const LOAD_PAUSE_MS_PER_CONSUMER = 2.5;
-const LOAD_PAUSE_MS_MAX = 25;
+const LOAD_PAUSE_MS_PER_CONSUMER = 3.5;
+const LOAD_PAUSE_MS_MAX = 50;
 
 /**
  * On a busy leader, consumers get the events of several commits together. A follower never pauses, because it does not

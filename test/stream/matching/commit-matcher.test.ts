@@ -224,7 +224,7 @@ test('only a busy leader collects the events of several commits for its consumer
 test('a commit ends a pause that is nearly over', async () => {
   const busy = await withFourGroups(true);
   await busy.append('/second');
-  await busy.cluster.advance(8);
+  await busy.cluster.advance(10);
   assert.deepEqual(busy.counts(), [1, 1, 1, 1]);
   await busy.append('/third');
   assert.deepEqual(busy.counts(), [3, 3, 3, 3]);
