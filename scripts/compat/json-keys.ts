@@ -137,6 +137,8 @@ const MEMBERS = [
 const CONTEXTS =
   'current-context: a\ncontexts:\n  a: { host: localhost, port: 3000, stream: orders, api-key: unused }\n';
 
+const CONTEXT = ['list', 'show a', 'use a', 'delete a'].map((words) => `context ${words} --json`);
+
 const OFFLINE = [
   [
     'inspect -d data --json',
@@ -147,7 +149,6 @@ const OFFLINE = [
   ],
   ['restore backup --verify-only --json', 'restore backup -d restored -A 1 --json'],
   ['sim --seed 1 --steps 50 --json'],
-  ['list', 'show a', 'use a', 'delete a'].map((words) => `context ${words} --json`),
 ];
 
 /** Runs the commands of a built checkout and collects the keys of their JSON output, with the type of each value. */
@@ -211,6 +212,8 @@ export class JsonKeys {
     const folder = join(dirname(cluster.dataDir), 'flotilla');
     await mkdir(folder);
     await writeFile(join(folder, 'config.yaml'), CONTEXTS, { mode: 0o600 });
+    // These end by deleting the context, whose stream the other commands would select.
+    await this.runAll(cluster, [CONTEXT], []);
     await this.runAll(cluster, OFFLINE, []);
     unpack('d3fca2f/bucket', folder);
     const bucket = pathToFileURL(join(folder, 'bucket')).href;
