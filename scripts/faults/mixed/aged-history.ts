@@ -18,8 +18,8 @@ export interface AgedHistory {
   readonly end: Position;
   /** How long a node may take to copy and index them. */
   readonly buildMs: number;
-  /** Checks that these nodes return them unchanged, from their logs and from their indexes. */
-  verify(nodes: readonly ClusterNode[]): Promise<void>;
+  /** Checks that these nodes, by default all, return them unchanged from their logs and from their indexes. */
+  verify(nodes?: readonly ClusterNode[]): Promise<void>;
 }
 
 /** Starts the first node on a copy of an aged store, and waits until the others have joined it. */
@@ -40,7 +40,7 @@ export async function startOnAgedStore(cluster: Cluster, options: AgedStoreOptio
   const haveJoined = async (): Promise<boolean> =>
     (await first.stream()).replicas.filter(({ voter }) => voter).length === cluster.nodes.length;
   await until('all nodes vote', haveJoined, { timeoutMs: SETTLE_MS + buildMs });
-  const verify = async (nodes: readonly ClusterNode[]): Promise<void> => {
+  const verify = async (nodes: readonly ClusterNode[] = cluster.nodes): Promise<void> => {
     for (const node of nodes) {
       await using client = connect(node);
       assert.deepEqual(await digestsOf(client, shop, end.id), expected, `the history on node ${node.actor} differs`);
