@@ -40,8 +40,6 @@ export async function compile() {
   const isStale = (path) => changedMs(compiledPath(path)) <= Math.max(settingsMs, changedMs(join(ROOT, path)));
   const tsconfigRaw = readFileSync(join(ROOT, 'tsconfig.json'), 'utf8');
   await Promise.all(sources.filter(isStale).map((path) => compileFile(path, tsconfigRaw)));
-  // Node.js reads the nearest manifest again for every import, and the project's has a long list of exports.
-  replace(join(OUTPUT, 'package.json'), (path) => writeFileSync(path, '{"type":"module"}\n'));
 }
 
 /** Points the stack traces in a text to the sources. `--enable-source-maps` would load every map in every process. */
