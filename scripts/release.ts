@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { packChart, packClient, packServer } from './release/archives.js';
-import { addressesIn, disagreements } from './release/checks.js';
+import { addressesIn, disagreements, untrackedFiles } from './release/checks.js';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 function release(tag: string, folder: string): void {
   const { addresses, problems } = addressesIn(process.env);
-  problems.push(...disagreements(ROOT, tag));
+  problems.push(...disagreements(ROOT, tag), ...untrackedFiles(ROOT));
   if (existsSync(folder) && readdirSync(folder).length > 0) problems.push(`${folder} is not empty; name a new folder`);
   if (problems.length > 0) throw new Error(problems.join('\n'));
 

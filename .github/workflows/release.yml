@@ -126,7 +126,6 @@ jobs:
           subject-digest: ${{ steps.chart.outputs.digest }}
           push-to-registry: true
 
-  # npm accepts each version only once. With a job for each package, a failed one can run again without the other.
   publish-package:
     needs: publish-image-and-chart
     strategy:
@@ -154,7 +153,16 @@ jobs:
           registry=$(npm config get registry)
           [[ -z $NPM_TOKEN ]] || npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
           if [[ $GITHUB_REF_NAME == *-* ]]; then export NPM_CONFIG_TAG=next; fi
-          npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz" --provenance --access public
+          archive=./$PACKAGE-${GITHUB_REF_NAME#v}.tgz
+          if npm publish "$archive" --provenance --access public; then exit 0; fi
+          # npm accepts each version only once, and may have accepted this archive in an attempt that then failed.
+          spec=$(tar -xzOf "$archive" package/package.json | node -p 'JSON.parse(fs.readFileSync(0)).name')@${GITHUB_REF_NAME#v}
+          if ! published=$(npm view "$spec" dist.integrity) || [[ -z $published ]]; then
+            echo "::error::Could not publish $spec; fix the first error above and rerun this job" && exit 1
+          elif [[ $published != "sha512-$(openssl dgst -sha512 -binary "$archive" | openssl base64 -A)" ]]; then
+            echo "::error::$spec is already published with different contents; release a new version" && exit 1
+          fi
+          echo "::notice::$spec is already published with the same contents"
 
   publish-files:
     needs: publish-package
@@ -174,7 +182,14 @@ jobs:
       - name: Attach the archives to a release of the repository
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ env.RELEASE_REPOSITORY }}
         run: |
+          # An earlier attempt or a maintainer may have created the release. An interrupted attempt leaves a draft.
+          if gh release view "$GITHUB_REF_NAME"; then
+            gh release upload "$GITHUB_REF_NAME" ./*.tgz SHA256SUMS --clobber
+            gh release edit "$GITHUB_REF_NAME" --draft=false
+            exit 0
+          fi
           if [[ $GITHUB_REF_NAME == *-* ]]; then is_prerelease=true; else is_prerelease=false; fi
-          gh release create "$GITHUB_REF_NAME" ./*.tgz SHA256SUMS --repo "$RELEASE_REPOSITORY" --verify-tag \
+          gh release create "$GITHUB_REF_NAME" ./*.tgz SHA256SUMS --verify-tag \
             --prerelease="$is_prerelease" --notes "See the [changelog]($RELEASE_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."

@@ -1,5 +1,6 @@
 /** Checks the inputs of a release before anything is built. */
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 
@@ -34,7 +35,7 @@ export function addressesIn(env: NodeJS.ProcessEnv): { addresses: Addresses; pro
     image: read(
       'RELEASE_IMAGE',
       /^[a-z\d-]+(?=[.:])[a-z\d.-]*(:\d+)?(\/[a-z\d][a-z\d._-]*)+$/,
-      "the image's name in lower case and without a tag, as in HOST/OWNER/NAME",
+      'HOST/OWNER/NAME in lower case and without a tag; HOST must contain a dot or a port',
     ),
     scope: read('RELEASE_NPM_SCOPE', /^(@[a-z\d][a-z\d._-]*)?$/, '@NAME in lower case, or leave it unset'),
   };
@@ -65,4 +66,18 @@ export function disagreements(root: string, tag: string): string[] {
   if (newest !== undefined && !/^ \(\d{4}-\d\d-\d\d\)$/.test(date))
     problems.push(`the heading "${heading}" in CHANGELOG.md has no date; write "## ${newest} (YYYY-MM-DD)"`);
   return problems;
+}
+
+/** Returns a message for each untracked file in a published folder, such as a key left from trying an example. */
+export function untrackedFiles(root: string): string[] {
+  // An unpacked source archive has no list of tracked files.
+  if (!existsSync(join(root, '.git'))) return [];
+  const { files }: { files: string[] } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const published = files.filter((path) => path !== 'dist' && !path.startsWith('!'));
+  // Ignored files count too, because neither Helm nor npm applies the root's .gitignore to these folders.
+  const args = ['ls-files', '-z', '--others', '--directory', '--no-empty-directory', '--', ...published];
+  return execFileSync('git', args, { cwd: root, encoding: 'utf8' })
+    .split('\0')
+    .filter((path) => path !== '')
+    .map((path) => `${path} is in a published folder, but git does not track it; move it away or commit it`);
 }

@@ -1,5 +1,6 @@
 /** Tests `npm run release`, whose packages are installed outside the checkout, and the workflow that publishes them. */
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import {
   cpSync,
   existsSync,
@@ -15,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { parse } from 'yaml';
-import { addressesIn, CHART, disagreements } from '../../scripts/release/checks.js';
+import { addressesIn, CHART, disagreements, untrackedFiles } from '../../scripts/release/checks.js';
 import { VERSION } from '../../src/node/version.js';
 import { outputOf } from '../cluster/deployment/programs.js';
 import { CommandProcess, killCommands } from '../support/processes/command-process.js';
@@ -170,4 +171,42 @@ test('the workflow passes actionlint, and a job can publish only after all check
   assert.deepEqual(checks, ['test', 'pack', 'image']);
   for (const name of Object.keys(jobs).filter((each) => !checks.includes(each)))
     assert.deepEqual(needsOf(name).slice(-3), checks, name);
+});
+
+test('an untracked file in a published folder is named, even if git ignores it', async () => {
+  const cwd = join(work, 'untracked');
+  for (const folder of [CHART, 'dist']) mkdirSync(join(cwd, folder), { recursive: true });
+  for (const path of ['package.json', '.gitignore', `${CHART}/Chart.yaml`]) cpSync(join(ROOT, path), join(cwd, path));
+  await run('sh', ['-c', 'git init && git add .'], { cwd });
+  const packed = [`${CHART}/cluster.key`, `${CHART}/old.tgz`];
+  for (const path of [...packed, 'cluster.key', 'dist/node.cjs']) writeFileSync(join(cwd, path), '');
+  const named = untrackedFiles(cwd).map((problem) => problem.split(' ')[0]);
+  assert.deepEqual(named, packed);
+});
+
+/** Runs the last step of a job for v1.2.3. `stub` defines a shell function in place of the program that publishes. */
+async function outputOfJob(job: string, cwd: string, stub: string): Promise<string> {
+  const script = parse(read(ROOT, '.github/workflows/release.yml')).jobs[job].steps.at(-1).run;
+  const env = { PATH: process.env['PATH'], GITHUB_REF_NAME: 'v1.2.3', PACKAGE: 'flotilla' };
+  return (await run('bash', ['-eo', 'pipefail', '-c', `${stub}\n${script}`], { cwd, env })).stdout;
+}
+
+test('if npm refuses a package, the job passes only if npm has the same archive', async () => {
+  const cwd = join(work, 'rerun');
+  const archive = join(cwd, 'flotilla-1.2.3.tgz');
+  mkdirSync(join(cwd, 'package'), { recursive: true });
+  writeFileSync(join(cwd, 'package/package.json'), '{"name":"@acme/flotilla"}');
+  await run('tar', ['-czf', archive, 'package'], { cwd });
+  const integrity = `sha512-${createHash('sha512').update(readFileSync(archive)).digest('base64')}`;
+  const attempt = (publish: string, view: string) =>
+    outputOfJob('publish-package', cwd, `npm() { case $1 in publish) ${publish};; view) ${view};; esac; }`);
+  assert.equal(await attempt('true', 'false'), '');
+  assert.match(await attempt('false', `echo ${integrity}`), /@acme\/flotilla@1.2.3 .* the same contents/);
+  await assert.rejects(attempt('false', 'echo sha512-other'), { stdout: /different contents/ });
+  for (const view of ['false', 'true']) await assert.rejects(attempt('false', view), { stdout: /Could not publish/ });
+});
+
+test('the archives are attached to a release that already exists', async () => {
+  assert.equal(await outputOfJob('publish-files', work, 'gh() { echo $2; }'), 'view\nupload\nedit\n');
+  assert.equal(await outputOfJob('publish-files', work, 'gh() { [[ $2 != view ]] && echo $2; }'), 'create\n');
 });
