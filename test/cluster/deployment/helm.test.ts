@@ -19,6 +19,7 @@ test('the chart passes helm lint and rejects unknown values', async () => {
   for (const values of ['replicas=1,antiAffinity=preferred,maintenance.actor=1', EVERYTHING])
     await outputOf('helm', 'lint', '--strict', CHART, '--set', values);
   assert.match((await run('helm', 'template', CHART, '--set', 'backup.enable=true')).stderr, /enable/);
+  assert.match((await run('helm', 'template', CHART, '--set', 'jobResources.memory=1Gi')).stderr, /memory/);
   assert.equal(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8')).appVersion, VERSION);
   assert.deepEqual(Object.keys(await render('rollout.enabled=false')).sort(), [
     'PodDisruptionBudget',
