@@ -64,6 +64,19 @@ export class DeliveryDispatcher {
     return this.readyCount + this.isolated.length > 0;
   }
 
+  /**
+   * Whether acknowledgements are committed at once for the sake of queued events. A pause under load collects more
+   * events than a worker has credit for. If all of them fit the limits, no commit would deliver them sooner.
+   */
+  get wantsCommits(): boolean {
+    if (!this.hasQueued) return false;
+    const { clock, leases } = this.options;
+    if (this.hasRetries || this.limiter !== undefined || clock.isBusy?.() !== true) return true;
+    let slots = Math.min(this.settings.maxInFlight, this.settings.maxInFlightPerMember);
+    for (const { limit } of this.members) slots = Math.min(slots, limit);
+    return leases.size + this.readyCount > slots;
+  }
+
   /** The number of ready events that the rate limit keeps back. */
   get throttledCount(): number {
     return this.limiter?.room === 0 ? this.readyCount + this.isolated.length : 0;

@@ -352,7 +352,7 @@ export class Runner {
     if (isPaused) this.dispatcher.limiter?.reservations?.want(0);
     if (this.isSuspended || isPaused) return;
     this.dispatcher.dispatch();
-    if (this.dispatcher.hasQueued) this.progress.unblock();
+    if (this.dispatcher.wantsCommits) this.progress.unblock();
     this.workingSet.wake();
     this.settlements.scheduleExpiry();
   }

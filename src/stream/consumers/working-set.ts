@@ -226,7 +226,7 @@ export class WorkingSet {
   /** Whether a delivery may be waiting until these events are closed: for their keys, a slot or memory. */
   waitsFor(events: readonly OpenEvent[]): boolean {
     const { readAhead } = this;
-    if (this.options.signal.aborted || this.dispatcher.hasQueued || readAhead.lacksRoom) return true;
+    if (this.options.signal.aborted || this.dispatcher.wantsCommits || readAhead.lacksRoom) return true;
     return events.some(
       ({ behind, isCarried, lane }) => behind !== undefined || isCarried || (lane && readAhead.isDeferred(lane.name)),
     );

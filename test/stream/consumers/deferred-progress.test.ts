@@ -81,6 +81,28 @@ for (const settings of [{ order: 'all' }, { maxInFlight: 1 }, { maxInFlightPerMe
     }
   });
 
+for (const [settings, isBusy, isDeferred] of [
+  [{}, true, true],
+  [{}, false, false],
+  [{ maxInFlight: 4 }, true, false],
+  [{ maxInFlightPerMember: 4 }, true, false],
+] as const)
+  test(`queued events with ${JSON.stringify({ ...settings, isBusy })} ${isDeferred ? 'share a commit' : 'commit at once'}`, async () => {
+    const group = await TestGroup.create(settings);
+    Object.assign(group.cluster.node(group.stream.group.self).clock, { isBusy: () => isBusy });
+    const consumer = await group.join(4);
+    await group.append(jobs(12));
+    for (const first of [1, 5]) {
+      assert.deepEqual(countersIn(consumer), [first, first + 1, first + 2, first + 3]);
+      assert.equal((await handle(group, consumer)).isConfirmed, !isDeferred);
+      consumer.handle.grant(4);
+      await group.cluster.settle();
+    }
+    await handle(group, consumer);
+    await group.cluster.advance(LIMITS.acknowledgementDelayMsMax);
+    assert.equal(group.state.acknowledged, 12);
+  });
+
 test('a consumer with deferred acknowledgements counts as idle', async () => {
   const group = await TestGroup.create();
   const [stuck, quick] = [await group.join(), await group.join()];
