@@ -1,4 +1,4 @@
-import { CounterSet, finish } from '../../base/index.js';
+import { CounterSet, finish, type LogIndex } from '../../base/index.js';
 import { originalDigestsIn } from '../../event/index.js';
 import { type CounterRange, StreamMachine, type StreamSettings } from '../../machine/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
@@ -23,12 +23,9 @@ export interface RestoredEvents {
 /** Beyond this number of records, every other mark is dropped, and `expiringEvents` can be slightly too low. */
 const MARKS = 1 << 17;
 
-/** The end of a record with events. */
-interface Mark {
-  readonly tail: LogTail;
-  /** The size of all earlier records with events. */
-  readonly bytesBefore: number;
-}
+/** The end of a record with events, and the size of all earlier such records. */
+type Mark = [index: LogIndex, timeMs: number, nextCounter: number, bytesBefore: number];
+const MARK_NUMBERS: Mark['length'] = 4;
 
 /** Applies a restored log as a node would, to find out which of its events are readable. */
 export class RestoreCensus {
@@ -36,7 +33,8 @@ export class RestoreCensus {
   tail: LogTail;
   private readonly begin: LogTail;
   private readonly blanks: CounterRange[] = [];
-  private marks: Mark[] = [];
+  /** Flat, because tracing an object for each mark would cost the garbage collector a tenth of the restore. */
+  private marks: number[] = [];
   private newest: Mark | undefined;
   private stride = 1;
   private eventRecords = 0;
@@ -55,11 +53,11 @@ export class RestoreCensus {
     // Only a purge adds digests and blanks, so other records need not be decoded.
     if (record.purgedBy !== undefined || originalDigestsIn(record.payload) !== undefined)
       for (const range of finish(findingBlanks(record))) this.blanks.push(range);
-    this.newest = { tail: this.tail, bytesBefore: this.eventBytes };
+    this.newest = [this.tail.index, this.tail.timeMs, this.tail.nextCounter, this.eventBytes];
     this.eventBytes += record.bytes.byteLength;
-    if (this.eventRecords++ % this.stride === 0) this.marks.push(this.newest);
-    if (this.marks.length < MARKS) return;
-    this.marks = this.marks.filter((_, at) => at % 2 === 0);
+    if (this.eventRecords++ % this.stride === 0) this.marks.push(...this.newest);
+    if (this.marks.length < MARKS * MARK_NUMBERS) return;
+    this.marks = this.marks.filter((_, at) => at % (2 * MARK_NUMBERS) < MARK_NUMBERS);
     this.stride *= 2;
   }
 
@@ -89,12 +87,15 @@ export class RestoreCensus {
   }
 
   private firstWithin({ maxEvents, maxBytes, maxAgeMs }: StreamSettings, nowMs: number): number {
-    const { machine, newest } = this;
-    const isBeyond = ({ tail, bytesBefore }: Mark): boolean =>
+    const { machine, marks } = this;
+    const isBeyond = ([index, timeMs, , bytesBefore]: Mark): boolean =>
       (maxBytes !== undefined && this.eventBytes - bytesBefore > maxBytes) ||
-      (maxAgeMs !== undefined && machine.appendedByMs(tail) < nowMs - maxAgeMs);
-    const last = newest !== undefined && isBeyond(newest) ? newest : this.marks.findLast(isBeyond);
+      (maxAgeMs !== undefined && machine.appendedByMs({ index, timeMs }) < nowMs - maxAgeMs);
+    let last = this.newest;
+    for (let end = marks.length; last !== undefined && !isBeyond(last); end -= MARK_NUMBERS)
+      last = end > 0 ? (marks.slice(end - MARK_NUMBERS, end) as Mark) : undefined;
+    const [, , nextCounter = 1] = last ?? [];
     const byCount = maxEvents === undefined ? 1 : machine.ancestry.firstOfLast(maxEvents, machine.nextCounter);
-    return Math.max(byCount, last?.tail.nextCounter ?? 1);
+    return Math.max(byCount, nextCounter);
   }
 }

@@ -242,6 +242,12 @@ function entryOf(
   return { ...entry, placement: { wanted, replicas: [actor], leader: actor, founders: [], later: [] } };
 }
 
+/**
+ * The least distance between two checkpoints, in multiples of their size. The log would delete closer ones again, and
+ * it rebuilds the newest ones when it is next opened.
+ */
+const CHECKPOINT_SPACING = LIMITS.checkpointSpacing / 8;
+
 async function writeStream(
   storage: LevelStorage,
   { group, incarnation }: CatalogueEntry,
@@ -258,13 +264,18 @@ async function writeStream(
   const proof = new PurgeProof(log, snapshot.snapshot);
   /** The previous chunk's write, which runs while the next chunk is read. */
   let writing = Promise.resolve();
+  let bytesUntilCheckpoint = 0;
   try {
     const outcome = await restore.copy(async (records, state) => {
       await writing;
       // A segment starts only between two writes.
       const index = state.appliedIndex;
-      if (log.checkpointDue(index) === index)
-        await storage.persist([{ group, records: [], checkpoint: { index, state: state.encode() } }]);
+      if (bytesUntilCheckpoint <= 0 && log.checkpointDue(index) === index) {
+        const encoded = state.encode();
+        await storage.persist([{ group, records: [], checkpoint: { index, state: encoded } }]);
+        bytesUntilCheckpoint = CHECKPOINT_SPACING * encoded.byteLength;
+      }
+      for (const { bytes } of records) bytesUntilCheckpoint -= bytes.byteLength;
       const stored = storage.persist([{ group, records }]);
       writing = stored.then(() => {
         log.recordCommitIndex(tailAfterAll(before, records).index);
