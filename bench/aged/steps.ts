@@ -130,9 +130,7 @@ export const STEPS = {
       await measure(`a projection of ${name}`, async () => ({ events: await buildProjection(client, name, glob) }));
   },
 
-  async erase(trial) {
-    const { measure, client, shop } = trial;
-    await scrubRound(trial);
+  async erase({ measure, client, shop }) {
     for (const [which, tag] of Object.entries({ first: shop.sampleTag, second: shop.secondSampleTag }))
       await measure(`the ${which} purge of one customer`, async () => {
         const erasure = await client.erase({ tags: [tag] });
