@@ -87,7 +87,7 @@ for (const [settings, isBusy, isDeferred] of [
   [{ maxInFlight: 4 }, true, false],
   [{ maxInFlightPerMember: 4 }, true, false],
 ] as const)
-  test(`queued events with ${JSON.stringify({ ...settings, isBusy })} ${isDeferred ? 'share a commit' : 'commit at once'}`, async () => {
+  test(`acknowledgements before queued events: ${JSON.stringify({ ...settings, isBusy, isDeferred })}`, async () => {
     const group = await TestGroup.create(settings);
     Object.assign(group.cluster.node(group.stream.group.self).clock, { isBusy: () => isBusy });
     const consumer = await group.join(4);
