@@ -75,18 +75,18 @@ export class Shop {
 
   /** The tag of an early customer who still has six events. */
   get sampleTag(): string {
-    return this.ordinaryTags()[0] ?? 'customer:0';
+    return this.ordinaryTags(1)[0] ?? 'customer:0';
   }
 
   /** Another such customer. The one in between is erased. */
   get secondSampleTag(): string {
-    return this.ordinaryTags()[2] ?? 'customer:0';
+    return this.ordinaryTags(3)[2] ?? 'customer:0';
   }
 
-  private ordinaryTags(): string[] {
+  private ordinaryTags(limit = this.customers): string[] {
     const isOrdinary = (order: number): boolean => this.outcomeOf(order) === 'shipped' && !lacksAddress(order);
     const tags: string[] = [];
-    for (let customer = 0; customer < this.customers; customer++)
+    for (let customer = 0; customer < this.customers && tags.length < limit; customer++)
       if (isOrdinary(customer) && isOrdinary(customer + this.customers)) tags.push(`customer:${customer}`);
     return tags;
   }

@@ -72,9 +72,7 @@ export const STEPS = {
   },
 
   async reads({ measure, client, shop }) {
-    // Choosing the tag takes time in proportion to the store, so it stays outside the measurement.
-    const tags = [shop.sampleTag];
-    await measure('a customer by tag', () => counted(client.read({ tags })));
+    await measure('a customer by tag', () => counted(client.read({ tags: [shop.sampleTag] })));
     await measure('refunds by type', () => counted(client.read({ type: 'orders.refunded' })));
     await measure('refunds by glob', () => counted(client.read({ glob: '/orders/*/refunded' })));
   },
