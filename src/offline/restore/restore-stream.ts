@@ -214,7 +214,7 @@ class SourceReader {
 }
 
 /** Limits the memory of a write of small records. */
-const RECORDS_PER_WRITE = 4096;
+const RECORDS_PER_WRITE = 1024;
 
 /** Joins small uploads, because each write is synced. A segment can end only between two writes. */
 async function* sizedForWrites(chunks: RecordChunks, segmentBytes = Number.POSITIVE_INFINITY): RecordChunks {
