@@ -12,9 +12,16 @@ exports.runBundle = (filename, checkout) => {
   const compile = (more) => compileFunction(source, ['require', 'checkout'], { filename, ...more });
   let run = compile(options);
   if (run.cachedDataRejected) run = compile({ produceCachedData: true });
-  if (run.cachedDataProduced) {
-    writeFileSync(`${cache}.${process.pid}`, run.cachedData);
-    renameSync(`${cache}.${process.pid}`, cache);
-  }
+  if (run.cachedDataProduced) save(cache, run.cachedData);
   run(createRequire(filename), checkout);
 };
+
+function save(cache, bytes) {
+  try {
+    writeFileSync(`${cache}.${process.pid}`, bytes);
+    renameSync(`${cache}.${process.pid}`, cache);
+  } catch (error) {
+    // The chart's pods run as another user, who can do without the cache.
+    if (error.code !== 'EACCES') throw error;
+  }
+}
