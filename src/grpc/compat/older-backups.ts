@@ -18,6 +18,7 @@ const VERSIONS = new Map([
   ['0.3.0', VERSION_5],
   ['0.4.0', VERSION_6],
   ['0.5.0', VERSION_7],
+  ['0.6.0', VERSION_7],
 ]);
 
 /** Translates the responses of `ReadLog` for the caller's release. */
