@@ -202,8 +202,8 @@ const pages: Readonly<Record<string, (stored: string) => string | Promise<string
     }),
   'docs/reference/migration-report.md': (stored) =>
     withDescriptions(stored, {
-      Change: codeRows('client/migration/migration-report.ts', 'CHANGE_CODES'),
-      Problem: codeRows('client/migration/migration-report.ts', 'PROBLEM_CODES'),
+      Change: codeRows('client/typed/migration/migration-report.ts', 'CHANGE_CODES'),
+      Problem: codeRows('client/typed/migration/migration-report.ts', 'PROBLEM_CODES'),
     }),
   'docs/internals/delivery.md': (stored) => withTable(stored, transitionTable()),
 };

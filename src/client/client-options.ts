@@ -1,17 +1,17 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin, TokenSource } from '../rpc/index.js';
-import { type AccessOptions, securityOf } from './access.js';
-import { checkText } from './arguments.js';
-import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
+import { type AccessOptions, securityOf } from './admin/access.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
-import { emptySelectionsOf } from './empty-selections.js';
-import { optionsCheck } from './option-check.js';
-import { warnOnce } from './warnings.js';
+import { checkText } from './options/arguments.js';
+import { type DeprecatedClientOptions, deprecatedOptionsOf } from './options/deprecated-options.js';
+import { emptySelectionsOf } from './options/empty-selections.js';
+import { optionsCheck } from './options/option-check.js';
+import { warnOnce } from './options/warnings.js';
 
 export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   /**

@@ -1,28 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { proto } from '../wire/index.js';
-import { Access } from './access.js';
-import { addTags, type TagAddition } from './added-tags.js';
-import { Administration } from './administration.js';
-import { Aggregate } from './aggregates/aggregate.js';
-import type { CommandOptions, CommandTarget, Decide } from './aggregates/command.js';
-import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
-import type { AggregateOptions, Evolve } from './aggregates/model.js';
-import type { AggregateScope } from './aggregates/scope.js';
-import { SharedAggregateState } from './aggregates/shared-state.js';
-import { discardSnapshots } from './aggregates/snapshots.js';
-import { checkOptions, checkText } from './arguments.js';
-import { Channel, type ChannelInfo, channelsOf } from './channel.js';
-import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
-import { callWithRetry } from './connection/call-with-retry.js';
-import { ConnectionPool } from './connection/connection-pool.js';
-import { MemberDiscovery } from './connection/member-discovery.js';
-import { resumableRead } from './connection/resumable-read.js';
-import { type ClientContext, clientClosed } from './connection/retry-state.js';
-import { type CallOptions, signalOf } from './connection/signals.js';
-import { ConsumerGroup } from './consumers/consumer-group.js';
-import { type GroupInfo, infoOf } from './consumers/group-info.js';
-import type { GroupOptions } from './consumers/group-options.js';
-import { RunningWorkers } from './consumers/running-workers.js';
+import { Access } from './admin/access.js';
+import { addTags, type TagAddition } from './admin/added-tags.js';
+import { Administration } from './admin/administration.js';
+import { Channel, type ChannelInfo, channelsOf } from './admin/channel.js';
 import {
   type ErasedRanges,
   type EraseOptions,
@@ -31,7 +12,36 @@ import {
   erase,
   erasuresOf,
   exportErasures,
-} from './erasure.js';
+} from './admin/erasure.js';
+import { listPage, type PageOptions } from './admin/list-page.js';
+import { definitionsOf, type RecordedDefinition } from './admin/recorded-definitions.js';
+import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './admin/recurring.js';
+import {
+  cancelScheduled,
+  type ScheduledOptions,
+  type ScheduledState,
+  scheduledEvents,
+  scheduledState,
+} from './admin/schedule.js';
+import { Webhook, type WebhookInfo, webhooksOf } from './admin/webhook.js';
+import { Aggregate } from './aggregates/aggregate.js';
+import type { CommandOptions, CommandTarget, Decide } from './aggregates/command.js';
+import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
+import type { AggregateOptions, Evolve } from './aggregates/model.js';
+import type { AggregateScope } from './aggregates/scope.js';
+import { SharedAggregateState } from './aggregates/shared-state.js';
+import { discardSnapshots } from './aggregates/snapshots.js';
+import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import { ConnectionPool } from './connection/connection-pool.js';
+import { MemberDiscovery } from './connection/member-discovery.js';
+import { resumableRead } from './connection/resumable-read.js';
+import { type ClientContext, clientClosed } from './connection/retry-state.js';
+import { RunningWorkers } from './connection/running-workers.js';
+import { type CallOptions, signalOf } from './connection/signals.js';
+import { ConsumerGroup } from './consumers/consumer-group.js';
+import { type GroupInfo, infoOf } from './consumers/group-info.js';
+import type { GroupOptions } from './consumers/group-options.js';
 import { deleteImport, importsOf } from './imports/import-calls.js';
 import type {
   ImportInfo,
@@ -44,13 +54,11 @@ import { importedRanges } from './imports/imported-events.js';
 import { Receivers } from './imports/receivers.js';
 import { runImport } from './imports/run-import.js';
 import { verifyImport } from './imports/verify-import.js';
-import { listPage, type PageOptions } from './list-page.js';
-import type { Metadata } from './metadata.js';
-import { OutdatedReads } from './migration/outdated-reads.js';
-import { definitionsOf, type RecordedDefinition } from './migration/recorded-definitions.js';
-import { TagCoverage } from './migration/tag-coverage.js';
+import { checkOptions, checkText } from './options/arguments.js';
+import type { Metadata } from './options/metadata.js';
 import type { AppendOptions } from './produce/append-options.js';
 import { defaultsFrom } from './produce/default-metadata.js';
+import { UNTYPED_FORM } from './produce/event-form.js';
 import { type EventInput, toNewEvent, toNewEvents } from './produce/event-input.js';
 import { findReceipt } from './produce/find-receipt.js';
 import { Producer, responsesTo } from './produce/producer.js';
@@ -67,19 +75,11 @@ import { getEvent } from './read/get-event.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
 import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
-import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './recurring.js';
-import {
-  cancelScheduled,
-  type ScheduledOptions,
-  type ScheduledState,
-  scheduledEvents,
-  scheduledState,
-} from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
-import { UNTYPED_FORM } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';
+import { OutdatedReads } from './typed/migration/outdated-reads.js';
+import { TagCoverage } from './typed/migration/tag-coverage.js';
 import { TypedClient } from './typed/typed-client.js';
-import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
 
 const GROUP = proto.GroupServiceDefinition;
 

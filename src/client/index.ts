@@ -23,7 +23,25 @@ export {
   type RevocationOptions,
   type RotationOptions,
   type TokenOptions,
-} from './access.js';
+} from './admin/access.js';
+export type { BackupStatus, StreamBackupStatus } from './admin/backup-status.js';
+export { Channel, type ChannelInfo } from './admin/channel.js';
+export type { DiagnoseOptions } from './admin/diagnostics.js';
+export type { BackupPurge } from './admin/erasure.js';
+export {
+  type ErasedRanges,
+  type EraseOptions,
+  Erasure,
+  type ErasureSelector,
+  type PurgedOptions,
+  type ReplicaPurge,
+} from './admin/erasure.js';
+export type { PageOptions } from './admin/list-page.js';
+export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './admin/members.js';
+export type { RecordedDefinition, RecordedTag } from './admin/recorded-definitions.js';
+export { type RecurringInfo, type RecurringOptions, RecurringSchedule } from './admin/recurring.js';
+export type { LogCopy, RestoreLogOptions } from './admin/restore-log.js';
+export type { ScheduledOptions, ScheduledState } from './admin/schedule.js';
 export type {
   EventSchema,
   NewStreamOptions,
@@ -34,7 +52,15 @@ export type {
   StreamInfo,
   StreamSettings,
   StreamSummary,
-} from './admin.js';
+} from './admin/streams.js';
+export {
+  type SecretOptions,
+  Webhook,
+  type WebhookAttempt,
+  type WebhookChanges,
+  type WebhookInfo,
+  type WebhookOptions,
+} from './admin/webhook.js';
 export { Aggregate, type StateOptions } from './aggregates/aggregate.js';
 export type { ChangeReceipt } from './aggregates/change-receipt.js';
 export type { ChangeOptions, CommandOptions, Decide } from './aggregates/command.js';
@@ -43,8 +69,6 @@ export type { Loaded } from './aggregates/load.js';
 export type { AggregateOptions, Evolve } from './aggregates/model.js';
 export type { AggregateScope } from './aggregates/scope.js';
 export type { SnapshotOptions } from './aggregates/snapshots.js';
-export type { BackupStatus, StreamBackupStatus } from './backup-status.js';
-export { Channel, type ChannelInfo } from './channel.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';
 export type { IdempotentProducer, Retry } from './compat/index.js';
@@ -57,16 +81,6 @@ export type { GroupInfo, GroupMember } from './consumers/group-info.js';
 export type { GroupJob, JobSelection, JobsOptions } from './consumers/group-jobs.js';
 export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
-export type { DiagnoseOptions } from './diagnostics.js';
-export type { BackupPurge } from './erasure.js';
-export {
-  type ErasedRanges,
-  type EraseOptions,
-  Erasure,
-  type ErasureSelector,
-  type PurgedOptions,
-  type ReplicaPurge,
-} from './erasure.js';
 export type {
   ImportDifference,
   ImportInfo,
@@ -77,20 +91,11 @@ export type {
   ImportSource,
   ImportVerification,
 } from './imports/import-types.js';
-export type { PageOptions } from './list-page.js';
-export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './members.js';
-export type {
-  MigrateOptions,
-  MigrationChange,
-  MigrationProblem,
-  MigrationProgress,
-  MigrationReport,
-} from './migration/migration-report.js';
-export type { RecordedDefinition, RecordedTag } from './migration/recorded-definitions.js';
 export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.js';
 export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
 export { Receipt } from './produce/receipt.js';
+export type { TypedAppendOptions } from './produce/typed-query.js';
 export { type CheckpointStoreDefinition, defineCheckpointStore } from './projections/checkpoint-store.js';
 export { type PostgresCheckpointOptions, postgresCheckpoint } from './projections/postgres-checkpoint.js';
 export type { PostgresPool, PostgresTransaction } from './projections/postgres-transaction.js';
@@ -114,9 +119,6 @@ export type { LogOptions, LogPart, LogStart } from './read/log-read.js';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { ReadOptions, ReadStarted } from './read/read-options.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
-export { type RecurringInfo, type RecurringOptions, RecurringSchedule } from './recurring.js';
-export type { LogCopy, RestoreLogOptions } from './restore-log.js';
-export type { ScheduledOptions, ScheduledState } from './schedule.js';
 export {
   AggregateDefinition,
   type AggregateKey,
@@ -126,18 +128,16 @@ export {
 export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateOf } from './typed/event-definitions.js';
 export type { EventDefinition } from './typed/event-kind.js';
 export type { CreatedEvent, EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
+export type {
+  MigrateOptions,
+  MigrationChange,
+  MigrationProblem,
+  MigrationProgress,
+  MigrationReport,
+} from './typed/migration/migration-report.js';
 export type { StandardSchema } from './typed/standard-schema.js';
 export type { DerivedTags, TagValues } from './typed/tag-values.js';
 export { type ClientOf, TypedClient } from './typed/typed-client.js';
 export { TypedEvents } from './typed/typed-events.js';
 export { TypedProducer } from './typed/typed-producer.js';
-export type { TypedAppendOptions } from './typed/typed-query.js';
 export type { Upcast } from './typed/versions.js';
-export {
-  type SecretOptions,
-  Webhook,
-  type WebhookAttempt,
-  type WebhookChanges,
-  type WebhookInfo,
-  type WebhookOptions,
-} from './webhook.js';

@@ -48,21 +48,26 @@ import {
 } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
-import { AggregateSnapshots } from './aggregate-snapshots.js';
-import { CommandTurns } from './command-turns.js';
+import { CommandTurns } from './append/command-turns.js';
+import { ConditionLookup } from './append/condition-lookup.js';
+import { ErasedKeys } from './append/erased-keys.js';
+import { type CheckedBatch, deadLettersIn, EventChecks } from './append/event-checks.js';
+import { KeyLookup } from './append/key-lookup.js';
+import { OvertakenLookups } from './append/overtaken-lookups.js';
+import { maxAgeRejection } from './append/schedule-checks.js';
+import { ValidationQueue } from './append/validation-queue.js';
+import { missingFeature, requireFeature } from './append/version-wait.js';
+import { DeferredProgress } from './base/deferred-progress.js';
+import { arrivalMs, LogPositions } from './base/log-positions.js';
+import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './base/ports.js';
+import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './base/stream-group.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
-import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
-import { DeferredProgress } from './deferred-progress.js';
-import type { Descendant } from './descendant-search.js';
-import { type Ancestor, descendantsOf } from './descendants.js';
-import { ErasedKeys } from './erasure/erased-keys.js';
 import { Eraser } from './erasure/eraser.js';
 import { HiddenEvents } from './erasure/hidden-events.js';
 import { Purger } from './erasure/purger.js';
-import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import {
   EventIndex,
   FORWARDABLE,
@@ -73,26 +78,21 @@ import {
   Search,
   type SearchOptions,
 } from './event-index/index.js';
-import { EventLookup } from './event-lookup.js';
-import { KeyLookup } from './key-lookup.js';
-import { Listeners, type NonDurableBatch } from './listeners.js';
-import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
+import { AggregateSnapshots } from './lookup/aggregate-snapshots.js';
+import type { Descendant } from './lookup/descendant-search.js';
+import { type Ancestor, descendantsOf } from './lookup/descendants.js';
+import { EventLookup } from './lookup/event-lookup.js';
+import { listNamespaces, type NamespaceListing } from './lookup/namespace-list.js';
 import { CommitMatcher } from './matching/commit-matcher.js';
-import { listNamespaces, type NamespaceListing } from './namespace-list.js';
-import { OvertakenLookups } from './overtaken-lookups.js';
-import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
+import { Listeners, type NonDurableBatch } from './matching/listeners.js';
+import { Subscribers } from './matching/subscribers.js';
 import { CheckpointCommitter } from './projections/checkpoint-committer.js';
 import { ProjectionMonitor } from './projections/projection-monitor.js';
 import { Projections } from './projections/projections.js';
 import { Retention } from './retention.js';
 import { RecurringSchedules } from './schedule/recurring-schedules.js';
-import { maxAgeRejection } from './schedule/schedule-checks.js';
 import { type AppendUpdate, Scheduler } from './schedule/scheduler.js';
-import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
-import { Subscribers } from './subscribers.js';
-import { ValidationQueue } from './validation-queue.js';
-import { missingFeature, requireFeature } from './version-wait.js';
 
 /** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {

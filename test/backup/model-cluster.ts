@@ -3,7 +3,7 @@ import { actorId, CounterSet, counter, FlotillaError, logIndex, term } from '../
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
 import type { RecordKind } from '../../src/machine/index.js';
 import { type Erased, encodeAncestry, erasureCommand, logBeginCommand } from '../../src/machine/stream/index.js';
-import { encodeLinks } from '../../src/stream/added-tags/links.js';
+import { encodeLinks } from '../../src/stream/event-index/links/links.js';
 import { purgeRecord } from '../../src/stream/index.js';
 import {
   EMPTY_LOG_TAIL,

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.js';
 import { processWarning } from '../../src/base/index.js';
 import { WARNINGS } from '../../src/base/warning-codes.js';
-import { warnOnce } from '../../src/client/warnings.js';
+import { warnOnce } from '../../src/client/options/warnings.js';
 import { linesOf } from '../support/docs.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { assertNoWarnings } from '../support/warnings.js';

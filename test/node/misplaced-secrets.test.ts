@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { runCommandLine } from '../../cli/command-line.js';
 import { FlotillaError } from '../../src/base/index.js';
-import { securityOf } from '../../src/client/access.js';
+import { securityOf } from '../../src/client/admin/access.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { parseContexts } from '../../src/node/config/contexts.js';
 import { type ConfigInput, environmentName, OPTION_NAMES, resolveConfig } from '../../src/node/config/index.js';

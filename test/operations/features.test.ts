@@ -4,7 +4,7 @@ import { UNKNOWN_VERSION } from '../../src/base/index.js';
 import { LearnedVersion } from '../../src/client/connection/learned-version.js';
 import { ActiveVersion, FEATURES, newestFeatureOf, OPERATIONS, requirementOf } from '../../src/operations/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
-import { missingFeature } from '../../src/stream/version-wait.js';
+import { missingFeature } from '../../src/stream/append/version-wait.js';
 import { packBody, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 
 const PLAIN = packBody([{ namespace: '/a', data: new Uint8Array() }]);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { compileConditions } from '../../src/event/index.js';
-import { CommandTurns } from '../../src/stream/command-turns.js';
+import { CommandTurns } from '../../src/stream/append/command-turns.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 
 function commandOf(reads: string, writes: string, id = 0, durationMs = id && 300, patienceMs = 2 ** 31) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, logIndex } from '../../src/base/index.js';
-import { LogPositions } from '../../src/stream/log-positions.js';
+import { LogPositions } from '../../src/stream/base/log-positions.js';
 import { fc } from '../support/fast-check.js';
 
 test('never overestimates the log index at a past time, even after discarding samples', () => {

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { term } from '../../src/base/index.js';
 import { compileGlob } from '../../src/event/index.js';
-import type { LinkReader } from '../../src/stream/added-tags/link-reader.js';
-import type { Links } from '../../src/stream/added-tags/links.js';
-import { applyAddedTags } from '../../src/stream/added-tags/tagged-records.js';
+import { type CommittedLog, UNSLICED } from '../../src/stream/base/ports.js';
+import type { LinkReader } from '../../src/stream/event-index/links/link-reader.js';
+import type { Links } from '../../src/stream/event-index/links/links.js';
+import { applyAddedTags } from '../../src/stream/event-index/links/tagged-records.js';
 import { ForwardScan } from '../../src/stream/event-index/query/forward-scan.js';
-import { type CommittedLog, UNSLICED } from '../../src/stream/ports.js';
 import { batchesOf, EMPTY_LOG_TAIL, eventsOf, packBody, sealRecord, tailAfter } from '../../src/wire/index.js';
 import { storedBatch } from '../wire/event-arbitrary.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { systemCopy } from '../../src/stream/system-copy.js';
+import { systemCopy } from '../../src/stream/base/system-copy.js';
 
 const data = Buffer.from('data');
 

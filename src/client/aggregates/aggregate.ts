@@ -2,7 +2,7 @@ import { invalidArgument } from '../../base/index.js';
 import { hasEventIdForm } from '../../event/index.js';
 import { occurrenceBoundFrom } from '../../wire/index.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
 import { idOf } from '../read/bounds.js';
 import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
 import { type ChangeOptions, Command, type CommandTarget } from './command.js';

@@ -1,6 +1,6 @@
 import { actorId, counter } from '../../base/index.js';
 import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.js';
-import { withJsonForm } from '../metadata.js';
+import { withJsonForm } from '../options/metadata.js';
 import type { Receipt } from '../produce/receipt.js';
 import { Event } from '../read/event.js';
 import { copiedEvent } from './copied-event.js';

@@ -1,8 +1,8 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
-import { checkOptions } from '../arguments.js';
 import { signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
-import { UNTYPED_FORM } from '../typed/event-form.js';
+import { checkOptions } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { UNTYPED_FORM } from '../produce/event-form.js';
 import type { Aggregate } from './aggregate.js';
 import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
 import { Command, type CommandOptions, type CommandTarget, type Decide } from './command.js';

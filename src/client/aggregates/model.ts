@@ -1,12 +1,12 @@
 import { invalidArgument } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import { wordOf } from '../arguments.js';
-import type { KindsOf } from '../option-check.js';
-import { optionsCheck } from '../option-check.js';
+import { wordOf } from '../options/arguments.js';
+import type { KindsOf } from '../options/option-check.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
+import type { EventForm, TagCheck } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
-import type { EventForm, TagCheck } from '../typed/event-form.js';
-import { warnOnce } from '../warnings.js';
 import type { AggregateScope } from './scope.js';
 import type { SnapshotOptions } from './snapshots.js';
 import { copyOfState } from './state-copy.js';

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
-import { fetchFirstCounter, sampleFirstCounter } from '../compat/first-counter.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
+import { fetchFirstCounter, sampleFirstCounter } from './first-counter.js';
 
 /**
  * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.

@@ -11,11 +11,11 @@ import {
   type Query,
 } from '../../event/index.js';
 import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
-import { checkTexts } from '../arguments.js';
-import { optionsCheck } from '../option-check.js';
+import { checkTexts } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOfTemplate } from '../options/template-warning.js';
+import { warnOnce } from '../options/warnings.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
-import { warnOfTemplate } from '../template-warning.js';
-import { warnOnce } from '../warnings.js';
 
 /** An aggregate's events: a namespace and its descendants, or the matches of globs or of a query. */
 export type AggregateScope = string | Pick<FilterOptions, 'glob' | 'subtree' | 'types' | 'tags' | 'anyOf'>;

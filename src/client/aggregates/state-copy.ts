@@ -1,4 +1,4 @@
-import { emptyMapLike } from '../metadata.js';
+import { emptyMapLike } from '../options/metadata.js';
 
 /**
  * Copies plain data deeply: objects, arrays, maps, sets, dates and typed arrays. Frozen constants keep their identity.

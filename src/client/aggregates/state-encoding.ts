@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { LIMITS } from '../../base/index.js';
 import { packState, unpackState } from '../../wire/index.js';
-import { isTypedEvent, withDefaultOccurrence } from '../default-occurrence.js';
-import { withJsonForm } from '../metadata.js';
+import { isTypedEvent, withDefaultOccurrence } from '../options/default-occurrence.js';
+import { withJsonForm } from '../options/metadata.js';
 import { isFrozenConstant, isObject } from './state-copy.js';
 
 const SUPPORTED: ReadonlySet<unknown> = new Set([Object, Array, Map, Set, Date, RegExp].map((type) => type.prototype));

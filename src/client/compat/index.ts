@@ -2,7 +2,7 @@
 
 import type { Producer } from '../produce/producer.js';
 
-export type { Retry } from './deprecated-options.js';
+export type { Retry } from '../options/deprecated-options.js';
 
 /** @deprecated Use {@link Producer}. */
 export type IdempotentProducer = Producer;

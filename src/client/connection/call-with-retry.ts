@@ -9,9 +9,9 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
-import { orPlain } from '../compat/plain-transport.js';
 import { requireNodeSupport } from './learned-version.js';
 import { plainUnary } from './plain-calls.js';
+import { orPlain } from './plain-transport.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
 

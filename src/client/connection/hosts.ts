@@ -6,7 +6,7 @@ import {
   LIMITS,
   normalizeHost,
 } from '../../base/index.js';
-import { checkText, checkTexts } from '../arguments.js';
+import { checkText, checkTexts } from '../options/arguments.js';
 
 export { DEFAULT_PORT };
 

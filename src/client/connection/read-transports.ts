@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
 import { CARRIED } from '../../rpc/index.js';
 import type { proto } from '../../wire/index.js';
-import { orPlain } from '../compat/plain-transport.js';
 import type { Lane, PlainAttempt, Responses } from './plain-calls.js';
+import { orPlain } from './plain-transport.js';
 import type { ClientContext } from './retry-state.js';
 import { RequestCall } from './session/session-call.js';
 

@@ -2,8 +2,7 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { EmptySelections } from '../../event/index.js';
 import { type ClusterPin, summaryOfFailure } from '../../rpc/index.js';
 import type { SharedAggregateState } from '../aggregates/shared-state.js';
-import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
-import type { RunningWorkers } from '../consumers/running-workers.js';
+import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
 import type { TagReads } from '../read/tag-reads.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
@@ -11,6 +10,7 @@ import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
 import type { ReadSpreader } from './read-spreader.js';
+import type { RunningWorkers } from './running-workers.js';
 import { clientClosed, pause, throwIfAborted } from './signals.js';
 
 export { clientClosed };

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
 
 /** Options that every call accepts. */
 export interface CallOptions {

@@ -1,8 +1,8 @@
 import { invalidArgument } from '../../base/index.js';
 import { type ConnectionString, isConnectionString, parseConnectionString } from '../../operations/index.js';
-import { checkText } from '../arguments.js';
-import { intendedOption } from '../option-names.js';
-import { warnOnce } from '../warnings.js';
+import { checkText } from '../options/arguments.js';
+import { intendedOption } from '../options/option-names.js';
+import { warnOnce } from '../options/warnings.js';
 
 const TLS_OPTIONS = ['apiKey', 'token', 'ca', 'identity'] as const;
 

@@ -3,7 +3,7 @@ import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
 
 /** A worker either does not select an event's kind, or cannot read it or an event that its handler needs. */
 export type DeclineCause = 'unselected' | 'unreadable';

@@ -1,13 +1,13 @@
 import { toFlotillaError } from '../../base/index.js';
 import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
-import type { Metadata } from '../metadata.js';
-import { type OptionsCheck, optionsCheck } from '../option-check.js';
+import type { Metadata } from '../options/metadata.js';
+import { type OptionsCheck, optionsCheck } from '../options/option-check.js';
 import { type AppendOptions, checkAppendOptions } from '../produce/append-options.js';
+import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
+import type { TypedAppendOptions } from '../produce/typed-query.js';
 import type { Event } from '../read/event.js';
-import type { EventForm } from '../typed/event-form.js';
-import type { TypedAppendOptions } from '../typed/typed-query.js';
 import { durationOf } from './numbers.js';
 
 /** Options for redelivering an event. */

@@ -5,8 +5,8 @@ import { orderRulesFromProto, orderRulesToProto, proto } from '../../wire/index.
 import { isActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
+import { warnOnce } from '../options/warnings.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';
-import { warnOnce } from '../warnings.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { type GroupOptions, type OrderKey, orderRulesOf, settingsOf, startOf } from './group-options.js';
 

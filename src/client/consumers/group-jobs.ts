@@ -4,9 +4,9 @@ import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
 import { countOf } from '../read/bounds.js';
-import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 

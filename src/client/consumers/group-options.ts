@@ -10,12 +10,12 @@ import {
 import type { EmptySelections } from '../../event/index.js';
 import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
 import { orderRulesToProto, proto } from '../../wire/index.js';
-import { wordOf } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { wordOf } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
 import { timeOf } from '../read/bounds.js';
 import { FILTER_KINDS, type FilterOptions, storedFilterOf } from '../read/filter-options.js';
-import { warnOnce } from '../warnings.js';
 import { durationOf, wholeNumberOf } from './numbers.js';
 
 /**

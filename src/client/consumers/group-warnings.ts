@@ -1,5 +1,5 @@
 import type { proto } from '../../wire/index.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
 
 /** Emits the process warnings that the leader has attached to a message for a consumer. */
 export function emitGroupWarnings(

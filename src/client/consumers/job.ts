@@ -1,5 +1,5 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { Metadata } from '../metadata.js';
+import type { Metadata } from '../options/metadata.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';

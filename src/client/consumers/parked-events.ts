@@ -6,11 +6,11 @@ import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf, WITHOUT_SUBTREE } from '../read/filter-options.js';
-import { warnOnce } from '../warnings.js';
 
 const GROUP = proto.GroupServiceDefinition;
 

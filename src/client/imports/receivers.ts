@@ -4,7 +4,7 @@ import { compileStoredFilter, type Filter, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
 import type { ImportReceiver } from './import-types.js';
 
 interface Candidate extends ImportReceiver {

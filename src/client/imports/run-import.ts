@@ -1,8 +1,8 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS, messageOf } from '../../base/index.js';
 import { clientClosed, onAbort, pause, throwIfAborted } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
-import { warnOnce } from '../warnings.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
 import { CursorOrder } from './cursor-order.js';
 import type { ImportOptions, ImportReport, ImportRow, ImportSource } from './import-types.js';
 import { ImportWriter, Overtaken } from './import-writer.js';

@@ -10,11 +10,11 @@ import {
   textsFrom,
 } from '../../event/index.js';
 import { FEATURES, type Feature } from '../../operations/index.js';
-import { checkText } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { checkText } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOfTemplate } from '../options/template-warning.js';
 import type { QueryItem } from '../read/filter-options.js';
-import { warnOfTemplate } from '../template-warning.js';
 import { ConditionNames } from './condition-names.js';
 import { EVENT_KEYS } from './event-input.js';
 

@@ -2,9 +2,8 @@ import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import { CompressionGate } from '../compat/compression-gate.js';
-import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { Alarm } from '../connection/alarm.js';
+import { CompressionGate } from '../connection/compression-gate.js';
 import { uploadMsOf } from '../connection/produce-call.js';
 import { ResponseTimer } from '../connection/response-timer.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
@@ -27,6 +26,7 @@ import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink }
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
 import type { Sequencer } from './sequencer.js';
+import { applyOnUnknown } from './unknown-outcome.js';
 
 const BURST_BATCHES = 4;
 

@@ -9,7 +9,7 @@ import {
   VERSION_KEY,
 } from '../../event/index.js';
 import { digesting, openBody, packBody } from '../../wire/index.js';
-import { isMetadata, type Metadata, mapOf } from '../metadata.js';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
 import type { AppendTerms } from './append-options.js';
 import { checkCallSize } from './event-input.js';
 

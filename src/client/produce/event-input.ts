@@ -13,9 +13,9 @@ import {
   withTags,
 } from '../../event/index.js';
 import { encodePayload, invalidPayload, occurredAtFrom, scheduleFrom } from '../../wire/index.js';
-import { hasDefaultOccurrence } from '../default-occurrence.js';
-import { isMetadata, type Metadata, mapOf } from '../metadata.js';
-import { type KindsOf, optionsCheck } from '../option-check.js';
+import { hasDefaultOccurrence } from '../options/default-occurrence.js';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
+import { type KindsOf, optionsCheck } from '../options/option-check.js';
 import { checkTypedCopy, contentTypeOf, ORIGIN_KEYS, type Origin } from './typed-copy.js';
 
 /** An event to append. */

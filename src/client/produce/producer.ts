@@ -2,16 +2,14 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import type { Feature } from '../../operations/index.js';
-import { checkOptions, checkText } from '../arguments.js';
-import { checkMaxEventBytes } from '../compat/deprecated-options.js';
 import { whenActive } from '../connection/active-version.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
-import type { Metadata } from '../metadata.js';
+import { checkOptions, checkText } from '../options/arguments.js';
+import { checkMaxEventBytes } from '../options/deprecated-options.js';
+import type { Metadata } from '../options/metadata.js';
 import type { Event } from '../read/event.js';
-import { traceSend } from '../tracing/send-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
-import { UnresolvedSends } from '../tracing/unresolved-sends.js';
 import { type AppendOptions, type AppendTerms, keyFeatureOf, NO_TERMS, termsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
 import { ignoringDefaults, withDefaults } from './default-metadata.js';
@@ -19,7 +17,9 @@ import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event
 import { IndependentSequencer } from './independent-sequencer.js';
 import type { ProducerIdentity } from './producer-identity.js';
 import type { Receipt } from './receipt.js';
+import { traceSend } from './send-span.js';
 import { OrderedSequencer } from './sequencer.js';
+import { UnresolvedSends } from './unresolved-sends.js';
 
 /**
  * An idempotent producer: retries create no duplicates, even across lost connections, leader changes and cluster

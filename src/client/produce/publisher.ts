@@ -5,10 +5,10 @@ import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import type { Metadata } from '../metadata.js';
-import { traceSend } from '../tracing/send-span.js';
+import type { Metadata } from '../options/metadata.js';
 import { withDefaults } from './default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
+import { traceSend } from './send-span.js';
 
 const EVENT = proto.EventServiceDefinition;
 

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { invalidArgument } from '../../base/index.js';
 import { fitsTemplate } from '../../event/index.js';
 import { STRING_TYPE } from '../../wire/index.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
 
 /**
  * The keys in which a draft or a typed event describes itself. They are enumerable so that every copy has them, and

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
+import { erasureAdvice } from '../options/wrong-event.js';
+import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
-import type { EventForm } from '../typed/event-form.js';
-import { erasureAdvice } from '../wrong-event.js';
 
 interface Decoded<Out> {
   readonly sources: readonly Event[];

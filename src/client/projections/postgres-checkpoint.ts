@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
 import {
   inPostgresTransaction,
   type PostgresPool,

@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
-import { wordOf } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { wordOf } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
 import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
 
 /** Selects the events of a projection. Without any option, an existing projection keeps its filter. */

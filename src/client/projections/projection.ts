@@ -1,10 +1,10 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import { checkText, wordOf } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
 import { checkMissedOptions } from '../consumers/group-options.js';
+import { checkText, wordOf } from '../options/arguments.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
 import type { FollowedKinds } from '../typed/followed-kinds.js';

@@ -1,6 +1,6 @@
 import { compileNamespaces, patternsOf } from '../../event/index.js';
+import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
-import { warnOnce } from '../warnings.js';
 import type { Status } from './projection-info.js';
 
 export function isReplaying({ details }: Status): boolean {

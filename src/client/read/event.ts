@@ -20,7 +20,7 @@ import {
   openStoredBatch,
   RowReader,
 } from '../../wire/index.js';
-import { withJsonForm } from '../metadata.js';
+import { withJsonForm } from '../options/metadata.js';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export interface EventSource {

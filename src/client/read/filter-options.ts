@@ -8,12 +8,12 @@ import {
   type TermKeys,
 } from '../../event/index.js';
 import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
-import { checkTexts } from '../arguments.js';
-import { emptySelectionsOf } from '../empty-selections.js';
-import type { KindsOf } from '../option-check.js';
-import { markReturned, wasReturned } from '../returned-lists.js';
-import { warnOfTemplate } from '../template-warning.js';
-import { warnOnce } from '../warnings.js';
+import { checkTexts } from '../options/arguments.js';
+import { emptySelectionsOf } from '../options/empty-selections.js';
+import type { KindsOf } from '../options/option-check.js';
+import { markReturned, wasReturned } from '../options/returned-lists.js';
+import { warnOfTemplate } from '../options/template-warning.js';
+import { warnOnce } from '../options/warnings.js';
 
 /**
  * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query

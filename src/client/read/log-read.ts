@@ -11,7 +11,7 @@ import {
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
 
 /** @deprecated Use `backUp` from `flotilla/offline`. */
 export interface LogOptions {

@@ -1,12 +1,12 @@
 import { invalidArgument } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
-import { optionsCheck } from '../option-check.js';
-import { warnOfTemplate } from '../template-warning.js';
+import { checkOptions } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOfTemplate } from '../options/template-warning.js';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {

@@ -2,8 +2,8 @@ import type { FlotillaError } from '../../base/index.js';
 import type { EmptySelections } from '../../event/index.js';
 import { checkChannelName } from '../../event/index.js';
 import { occurrenceRangeFrom, portableTerm, proto } from '../../wire/index.js';
-import { wordOf } from '../arguments.js';
-import { optionsCheck } from '../option-check.js';
+import { wordOf } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
 import { countOf, idOf, timeOf } from './bounds.js';
 import { FILTER_KINDS, type FilterOptions, filterOf } from './filter-options.js';
 

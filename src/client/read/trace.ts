@@ -1,12 +1,12 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { checkText } from '../arguments.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { optionsCheck } from '../option-check.js';
+import { checkText } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
 
 export interface TraceOptions {
   /** Trace ancestors instead of descendants. */

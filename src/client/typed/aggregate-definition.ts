@@ -1,11 +1,11 @@
 import { invalidArgument } from '../../base/index.js';
 import { AGGREGATE_KINDS, type AggregateOptions, type Model } from '../aggregates/model.js';
-import type { TagCoverage } from '../migration/tag-coverage.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck } from '../options/option-check.js';
 import { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 import type { EventSchemas, TemplateOf, TypedEvent } from './event-types.js';
 import { type FoldedEvent, LocalFold } from './local-fold.js';
+import type { TagCoverage } from './migration/tag-coverage.js';
 import { NamespaceTemplate, type ParameterNames, parameterValue, type Values } from './namespace-template.js';
 import type { SchemaOutput } from './standard-schema.js';
 import { type TagNames, TagScope } from './tag-scope.js';

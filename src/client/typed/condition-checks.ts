@@ -1,9 +1,9 @@
 /** Warns of conditions that no defined event can violate, and that therefore always hold. */
 import { compileGlob, excerpt } from '../../event/index.js';
+import { warnOnce } from '../options/warnings.js';
 import type { AppendConditions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { QueryItem } from '../read/filter-options.js';
-import { warnOnce } from '../warnings.js';
 import { nameOf, warnOfTag } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 

@@ -1,5 +1,5 @@
 import { excerpt } from '../../event/index.js';
-import { warnOnce } from '../warnings.js';
+import { warnOnce } from '../options/warnings.js';
 import { traceTags } from './tag-trace.js';
 
 /** The part of a tag before its colon, or undefined if it has none. */

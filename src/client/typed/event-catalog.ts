@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib';
 import { FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import { checkText } from '../arguments.js';
-import type { Metadata } from '../metadata.js';
+import { checkText } from '../options/arguments.js';
+import type { Metadata } from '../options/metadata.js';
+import { erasureAdvice } from '../options/wrong-event.js';
+import type { EventForm } from '../produce/event-form.js';
 import { checkEventKeys, type EventInput } from '../produce/event-input.js';
 import { type Event, plainMetadataOf } from '../read/event.js';
-import { erasureAdvice } from '../wrong-event.js';
-import type { EventForm } from './event-form.js';
 import type { EventKind } from './event-kind.js';
 import type { TypedEvent } from './event-types.js';
 import { withPlainTerms } from './template-globs.js';

@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
-import { checkOptions, checkText } from '../arguments.js';
+import { checkOptions, checkText } from '../options/arguments.js';
+import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import {
@@ -10,7 +11,6 @@ import {
   type KeyNames,
 } from './aggregate-definition.js';
 import { EventCatalog } from './event-catalog.js';
-import type { EventForm } from './event-form.js';
 import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.js';
 import type {
   CheckedGlob,

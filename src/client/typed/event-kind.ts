@@ -11,14 +11,14 @@ import {
   withDataVersion,
 } from '../../event/index.js';
 import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../wire/index.js';
-import { checkTexts } from '../arguments.js';
-import { withDefaultOccurrence } from '../default-occurrence.js';
-import { isMetadata, type Metadata, mapOf } from '../metadata.js';
-import { optionsCheck } from '../option-check.js';
+import { checkTexts } from '../options/arguments.js';
+import { withDefaultOccurrence } from '../options/default-occurrence.js';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
 import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
-import { warnOnce } from '../warnings.js';
 import { mayReturnName, returnsLiteral } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';

@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
 import { globsOfPatterns, mayLieBelow, type NamespacePatterns, type OrderRule, RuleIndex } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
+import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
-import { warnOnce } from '../warnings.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 

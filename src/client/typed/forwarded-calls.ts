@@ -1,18 +1,18 @@
-import { Administration } from '../administration.js';
-import type { ChannelInfo } from '../channel.js';
+import { Administration } from '../admin/administration.js';
+import type { ChannelInfo } from '../admin/channel.js';
+import type { ErasedRanges, Erasure } from '../admin/erasure.js';
+import type { PageOptions } from '../admin/list-page.js';
+import type { RecordedDefinition } from '../admin/recorded-definitions.js';
+import type { RecurringInfo } from '../admin/recurring.js';
+import type { ScheduledState } from '../admin/schedule.js';
+import type { WebhookInfo } from '../admin/webhook.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { GroupInfo } from '../consumers/group-info.js';
-import type { ErasedRanges, Erasure } from '../erasure.js';
 import type { ImportInfo } from '../imports/import-types.js';
-import type { PageOptions } from '../list-page.js';
-import type { RecordedDefinition } from '../migration/recorded-definitions.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { ProjectionInfo } from '../projections/projection-info.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
-import type { RecurringInfo } from '../recurring.js';
-import type { ScheduledState } from '../schedule.js';
-import type { WebhookInfo } from '../webhook.js';
 import type { UntypedClient } from './untyped-client.js';
 
 /** The methods of a typed client that do not depend on its definitions. Each forwards to FlotillaClient. */

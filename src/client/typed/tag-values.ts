@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
 import { tagProblem } from '../../event/index.js';
-import { checkOptions } from '../arguments.js';
+import { checkOptions } from '../options/arguments.js';
 import { textOfValue } from './namespace-template.js';
 
 type TagValue = string | number;

@@ -12,18 +12,18 @@ import {
 } from '../../event/index.js';
 import { TRACE_CONTEXT } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import type { Metadata } from '../metadata.js';
-import type { TagCoverage } from '../migration/tag-coverage.js';
+import type { Metadata } from '../options/metadata.js';
 import type { AppendOptions } from '../produce/append-options.js';
+import type { FormAppend } from '../produce/event-form.js';
 import { type EventInput, toNewEvents } from '../produce/event-input.js';
 import { findReceipt } from '../produce/find-receipt.js';
 import type { Receipt } from '../produce/receipt.js';
+import { eventsOfReceipt } from '../produce/receipt-events.js';
 import type { Event } from '../read/event.js';
-import { eventsOfReceipt } from '../read/receipt-events.js';
 import { checkConditions } from './condition-checks.js';
 import { nameOf } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
-import type { FormAppend } from './event-form.js';
+import type { TagCoverage } from './migration/tag-coverage.js';
 
 /**
  * Encodes and appends typed events. The stream compares a retry with the stored bytes, which depend on the definitions

@@ -1,8 +1,8 @@
 import type { CallOptions } from '../connection/signals.js';
+import type { FormAppend } from '../produce/event-form.js';
 import type { Producer } from '../produce/producer.js';
 import type { Receipt } from '../produce/receipt.js';
-import type { FormAppend } from './event-form.js';
-import type { TypedAppendOptions } from './typed-query.js';
+import type { TypedAppendOptions } from '../produce/typed-query.js';
 
 /** A {@link Producer} that checks events against their definitions. */
 export class TypedProducer<In> implements AsyncDisposable {

@@ -1,10 +1,13 @@
-import type { ChannelInfo } from '../channel.js';
+import type { ChannelInfo } from '../admin/channel.js';
+import type { ErasedRanges, Erasure } from '../admin/erasure.js';
+import type { PageOptions } from '../admin/list-page.js';
+import type { RecordedDefinition } from '../admin/recorded-definitions.js';
+import type { RecurringInfo } from '../admin/recurring.js';
+import type { ScheduledOptions, ScheduledState } from '../admin/schedule.js';
+import type { WebhookInfo } from '../admin/webhook.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { GroupInfo } from '../consumers/group-info.js';
-import type { ErasedRanges, Erasure } from '../erasure.js';
 import type { ImportInfo } from '../imports/import-types.js';
-import type { PageOptions } from '../list-page.js';
-import type { RecordedDefinition } from '../migration/recorded-definitions.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Producer } from '../produce/producer.js';
@@ -14,9 +17,6 @@ import type { Event, EventIterator } from '../read/event.js';
 import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.js';
 import type { ReadOptions } from '../read/read-options.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
-import type { RecurringInfo } from '../recurring.js';
-import type { ScheduledOptions, ScheduledState } from '../schedule.js';
-import type { WebhookInfo } from '../webhook.js';
 
 /** The members of FlotillaClient that a typed client delegates to. Importing the class would create a cycle. */
 export interface UntypedClient {

@@ -1,6 +1,6 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
 import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
-import { isMetadata, type Metadata, mapOf, recordOf, withJsonForm } from '../metadata.js';
+import { isMetadata, type Metadata, mapOf, recordOf, withJsonForm } from '../options/metadata.js';
 import type { EventInput } from '../produce/event-input.js';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */

@@ -1,9 +1,9 @@
 import { runSliced } from '../../async/index.js';
 import { LIMITS, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { selected } from '../consumers/selected.js';
+import { retryIfOvertaken } from '../base/stream-group.js';
+import { selected } from '../lookup/selected.js';
 import type { Stream } from '../stream.js';
-import { retryIfOvertaken } from '../stream-group.js';
 import { indexAfter, stepBytesOf, type UntaggedRequest } from './untagged-events.js';
 
 interface SampleRequest extends Omit<UntaggedRequest, 'limit' | 'wastedBytesMax'> {

@@ -2,11 +2,11 @@ import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf } from '../../event/index.js';
 import { linkCommand } from '../../machine/stream/index.js';
+import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.js';
 import type { Eraser } from '../erasure/eraser.js';
 import { type EventIndex, FORWARDABLE } from '../event-index/index.js';
-import { firstOf, lostEventError, type StreamGroup } from '../stream-group.js';
-import { eventsAt } from './events-at.js';
-import { encodeLinks, type Links } from './links.js';
+import { eventsAt } from '../event-index/links/events-at.js';
+import { encodeLinks, type Links } from '../event-index/links/links.js';
 
 export interface TagAddition {
   readonly id: EventId;

@@ -1,10 +1,10 @@
 import { runSliced } from '../../async/index.js';
 import { LIMITS, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { selected } from '../consumers/selected.js';
+import type { LogMatches } from '../base/ports.js';
+import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import { type EventIndex, hasTagNamed, Search, type UntaggedTerms } from '../event-index/index.js';
-import type { LogMatches } from '../ports.js';
-import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
+import { selected } from '../lookup/selected.js';
 
 export interface UntaggedRequest extends UntaggedTerms {
   readonly afterCounter: number;

@@ -1,9 +1,9 @@
 import type { TimeSlices } from '../../async/index.js';
 import type { LogIndex } from '../../base/index.js';
 import type { Glob, NamespaceFilter } from '../../event/index.js';
+import type { LogMatches, NamespaceCount } from '../base/ports.js';
 import type { Search, SearchOptions } from '../event-index/index.js';
-import type { NamespaceListing } from '../namespace-list.js';
-import type { LogMatches, NamespaceCount } from '../ports.js';
+import type { NamespaceListing } from '../lookup/namespace-list.js';
 
 /** @deprecated Use `Stream.search` and `Stream.namespaces`. */
 export interface NamespaceReads {

@@ -9,11 +9,11 @@ import {
   without,
 } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import type { GroupFilter } from '../schedule/due-copies.js';
-import { firstOf } from '../stream-group.js';
+import { firstOf } from '../base/stream-group.js';
+import type { GroupFilter } from '../lookup/due-copies.js';
+import { groupFilter, openFilter } from '../lookup/selected.js';
 import { withOutcome } from './ledger-filter.js';
 import { parkedNamespaces } from './parked.js';
-import { groupFilter, openFilter } from './selected.js';
 import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from './tally.js';
 
 export interface BacklogStats {

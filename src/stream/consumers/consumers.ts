@@ -19,10 +19,10 @@ import {
   type Webhook,
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
-import type { DeferredProgress } from '../deferred-progress.js';
+import type { DeferredProgress } from '../base/deferred-progress.js';
+import type { StreamOptions } from '../base/stream-group.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
-import type { StreamOptions } from '../stream-group.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
 import { limitExpiringJobs, recordExpiringReplays } from './expiring-jobs.js';

@@ -2,11 +2,11 @@ import { LIMITS } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, hashedName, isHashed, type NamespaceCursor } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
-import { firstOf } from '../stream-group.js';
+import { firstOf } from '../base/stream-group.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
+import { keyFilter, openFilter } from '../lookup/selected.js';
 import type { Lanes } from './lanes.js';
-import { type ScannedLog, scanLog } from './log-scan.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
-import { keyFilter, openFilter } from './selected.js';
 
 export interface Deferred {
   /** The ordering key, or its hash until the first event with that key is read. */

@@ -1,6 +1,6 @@
 import { FlotillaError, firstWhere, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, groupCommand, isIn } from '../../machine/stream/index.js';
-import { firstOf } from '../stream-group.js';
+import { firstOf } from '../base/stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { type CountedLog, scanToCount } from './tally.js';
 

@@ -2,15 +2,15 @@ import { runSliced } from '../../async/index.js';
 import { advanced, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
+import { firstOf, indexFrom, isOvertaken } from '../base/stream-group.js';
 import { Search } from '../event-index/index.js';
+import type { GroupFilter } from '../lookup/due-copies.js';
+import { lastCounterOf, type ScannedLog } from '../lookup/log-scan.js';
+import { openFilter, selectedAs, viewed } from '../lookup/selected.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { Match, MatchStep } from '../matching/matches.js';
 import type { Subscription } from '../matching/subscription.js';
-import type { GroupFilter } from '../schedule/due-copies.js';
-import { firstOf, indexFrom, isOvertaken } from '../stream-group.js';
-import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
-import { openFilter, selectedAs, viewed } from './selected.js';
 
 export interface GroupFeedOptions {
   /**

@@ -3,12 +3,12 @@ import { FlotillaError, type JobReason, LIMITS } from '../../base/index.js';
 import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
+import { keyFilter, openFilter } from '../lookup/selected.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import type { Job } from './jobs.js';
 import type { DeliveryLeases } from './leases.js';
 import type { OpenEvent } from './open-event.js';
 import { parkedNamespaces } from './parked.js';
-import { keyFilter, openFilter } from './selected.js';
 import { type CountedLog, scanToCount } from './tally.js';
 import type { WorkingSet } from './working-set.js';
 

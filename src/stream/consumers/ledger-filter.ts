@@ -1,7 +1,7 @@
 import { compileNamespaces, type Event, Ordering } from '../../event/index.js';
 import { endOfEntries, type FilterLedger, hashedName, isIn, type LedgerSpan } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
-import type { GroupFilter } from '../schedule/due-copies.js';
+import type { GroupFilter } from '../lookup/due-copies.js';
 
 type Outcome = LedgerSpan['outcome'] | 'open';
 type Covers = (event: Event) => boolean;

@@ -7,8 +7,8 @@ import {
   lagOf,
   rateLimitOf,
 } from '../../machine/stream/index.js';
-import type { DeferredProgress } from '../deferred-progress.js';
-import { firstOf, type StreamOptions } from '../stream-group.js';
+import type { DeferredProgress } from '../base/deferred-progress.js';
+import { firstOf, type StreamOptions } from '../base/stream-group.js';
 import { Backlog } from './backlog.js';
 import { GroupShare } from './group-memory.js';
 import type { AppendProgress } from './progress-committer.js';

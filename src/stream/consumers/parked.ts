@@ -1,8 +1,8 @@
 import { type Event, NAME_END, type NamespaceFilter, PARKED_ROOT, parkedMetadata } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import { namespaceBelow, shortReason } from '../system-copy.js';
-import { type ScannedLog, scanLog } from './log-scan.js';
+import { namespaceBelow, shortReason } from '../base/system-copy.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
 import type { OpenEvent } from './open-event.js';
 
 /** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */

@@ -16,10 +16,10 @@ import {
   type StoredFilter,
 } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import type { GroupFilter } from '../schedule/due-copies.js';
-import { firstOf } from '../stream-group.js';
+import { firstOf } from '../base/stream-group.js';
+import type { GroupFilter } from '../lookup/due-copies.js';
+import { groupFilter } from '../lookup/selected.js';
 import { withOutcome } from './ledger-filter.js';
-import { groupFilter } from './selected.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
 /** Kinds of event that a deployment has introduced. None has an event before the counter `first`. */

@@ -18,8 +18,8 @@ import {
   withRange,
 } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
-import type { DeferredProgress } from '../deferred-progress.js';
-import type { SubmittedBatch } from '../ports.js';
+import type { DeferredProgress } from '../base/deferred-progress.js';
+import type { SubmittedBatch } from '../base/ports.js';
 import type { OpenEvent } from './open-event.js';
 
 /** Appends a progress entry, optionally together with a batch. */

@@ -1,8 +1,8 @@
 import type { Event } from '../../event/index.js';
 import { parkedEventOf } from '../../event/index.js';
 import { type CounterRange, expiredReplaysOf, isIn, mergeRanges, without } from '../../machine/stream/index.js';
-import { firstOf } from '../stream-group.js';
-import type { ScannedLog } from './log-scan.js';
+import { firstOf } from '../base/stream-group.js';
+import type { ScannedLog } from '../lookup/log-scan.js';
 import { parkedCopies } from './parked.js';
 
 /** A parked event to redeliver, and the counter range of parked copies that is settled with it. */

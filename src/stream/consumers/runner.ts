@@ -4,7 +4,7 @@ import type { EventId } from '../../event/index.js';
 import { type ConsumerGroup, rateLimitOf } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
-import type { DeferredProgress } from '../deferred-progress.js';
+import type { DeferredProgress } from '../base/deferred-progress.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
 import { DeliveryDispatcher } from './dispatcher.js';
 import { type JobQuery, listJobs } from './job-list.js';

@@ -1,6 +1,6 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 import type { Timer } from '../../raft-group/index.js';
-import { firstOf, type StreamOptions } from '../stream-group.js';
+import { firstOf, type StreamOptions } from '../base/stream-group.js';
 import type { LocalGroup } from './local-group.js';
 
 /** Keeps a stream's runners up to date, at a cost per commit that does not depend on their number. */

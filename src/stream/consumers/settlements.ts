@@ -2,8 +2,8 @@ import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../bas
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
-import type { StreamGroup } from '../stream-group.js';
-import { shortReason } from '../system-copy.js';
+import type { StreamGroup } from '../base/stream-group.js';
+import { shortReason } from '../base/system-copy.js';
 import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from './consumer.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import { type DeliveryLeases, leaseOf } from './leases.js';

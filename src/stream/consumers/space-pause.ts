@@ -1,4 +1,4 @@
-import type { StreamGroup } from '../stream-group.js';
+import type { StreamGroup } from '../base/stream-group.js';
 import type { OpenEvent } from './open-event.js';
 
 type Need = 'events' | 'progress';

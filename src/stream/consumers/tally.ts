@@ -11,8 +11,8 @@ import {
   without,
 } from '../../machine/stream/index.js';
 import { sha256Hex } from '../../wire/index.js';
-import type { GroupFilter } from '../schedule/due-copies.js';
-import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
+import type { GroupFilter } from '../lookup/due-copies.js';
+import { type ScannedLog, type ScanStep, scanLog } from '../lookup/log-scan.js';
 
 /**
  * A set of events. It contains the events in some counter ranges and, for each ordering key with a cursor, that key's

@@ -2,10 +2,10 @@ import { runSliced } from '../../async/index.js';
 import { counter, FlotillaError, LIMITS, type Work } from '../../base/index.js';
 import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../event/index.js';
 import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../wire/index.js';
-import { queued } from '../schedule/due-copies.js';
-import { firstOf, retryIfOvertaken } from '../stream-group.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
+import { queued } from '../lookup/due-copies.js';
+import type { ScannedLog } from '../lookup/log-scan.js';
 import type { Backoffs } from './backoffs.js';
-import type { ScannedLog } from './log-scan.js';
 import type { OpenEvent } from './open-event.js';
 
 const EVENTS_AT_ONCE = 256;

@@ -2,7 +2,7 @@ import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/i
 import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import { eventToJson } from '../../wire/index.js';
-import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../ports.js';
+import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../base/ports.js';
 import type { ConsumerHandle, Delivery, Nack, Settlement } from './consumer.js';
 import type { Consumers } from './consumers.js';
 

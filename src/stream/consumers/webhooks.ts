@@ -2,8 +2,8 @@ import { FlotillaError, LIMITS, type Random } from '../../base/index.js';
 import { pauseOf, type Webhook, type WebhookAttempt, type WebhookGroup } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import { cloudEventSource, type EventJson } from '../../wire/index.js';
-import type { WebhookTransport } from '../ports.js';
-import type { StreamGroup } from '../stream-group.js';
+import type { WebhookTransport } from '../base/ports.js';
+import type { StreamGroup } from '../base/stream-group.js';
 import type { Consumers } from './consumers.js';
 import { attemptDelivery, WebhookConsumer } from './webhook-consumer.js';
 

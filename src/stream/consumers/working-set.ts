@@ -8,7 +8,7 @@ import {
   without,
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
-import { firstOf } from '../stream-group.js';
+import { firstOf } from '../base/stream-group.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
 import { DeliveryHistory } from './delivery-history.js';

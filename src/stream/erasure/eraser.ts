@@ -10,14 +10,14 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../wire/index.js';
+import { addKeysOf, type ErasedKeys } from '../append/erased-keys.js';
+import type { Erasure } from '../base/erasure.js';
+import type { ErasureObserver, StreamGroup, StreamOptions } from '../base/stream-group.js';
 import type { Consumers } from '../consumers/consumers.js';
 import type { EventIndex } from '../event-index/index.js';
-import type { EventLookup } from '../event-lookup.js';
+import type { EventLookup } from '../lookup/event-lookup.js';
 import type { RecurringSchedules } from '../schedule/recurring-schedules.js';
 import type { Scheduler } from '../schedule/scheduler.js';
-import type { ErasureObserver, StreamGroup, StreamOptions } from '../stream-group.js';
-import { addKeysOf, type ErasedKeys } from './erased-keys.js';
-import type { Erasure } from './erasure.js';
 import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
 import { selectsOccurrences } from './matcher.js';
 import { ErasureSelection } from './selection.js';

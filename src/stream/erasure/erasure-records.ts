@@ -1,8 +1,8 @@
 import { advanced, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { decodeErasure, type ErasurePart } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { retryIfOvertaken, type StreamGroup } from '../stream-group.js';
-import type { Erasure } from './erasure.js';
+import type { Erasure } from '../base/erasure.js';
+import { retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 
 export interface StoredErasurePart extends ErasurePart {
   readonly index: LogIndex;

@@ -3,8 +3,8 @@ import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work }
 import { type Erased, recurringRecordsOf } from '../../machine/stream/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import type { StoredPurge } from '../ports.js';
-import type { StreamGroup } from '../stream-group.js';
+import type { StoredPurge } from '../base/ports.js';
+import type { StreamGroup } from '../base/stream-group.js';
 import { erasureRecords } from './erasure-records.js';
 import { purgingRecord } from './purged-record.js';
 

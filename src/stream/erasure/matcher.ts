@@ -12,8 +12,8 @@ import {
   parkedEventOf,
 } from '../../event/index.js';
 import type { ErasureSelector, Filter } from '../../wire/index.js';
-import { SelectedTags } from '../added-tags/selected-tags.js';
-import { DEAD_LETTERS } from '../event-checks.js';
+import { DEAD_LETTERS } from '../append/event-checks.js';
+import { SelectedTags } from './selected-tags.js';
 
 /** Decides whether an erasure covers an event, either directly or as the copy of a selected event. */
 export class ErasureMatcher {

@@ -38,7 +38,7 @@ import {
   sha256Hex,
   withPurgedPayload,
 } from '../../wire/index.js';
-import type { RecordPurge } from '../ports.js';
+import type { RecordPurge } from '../base/ports.js';
 import { mayQuoteEvents } from './quoting-records.js';
 
 /**

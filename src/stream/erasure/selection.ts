@@ -10,11 +10,11 @@ import {
 } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
-import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
-import { DEAD_LETTERS } from '../event-checks.js';
-import type { EventLookup, LastBatch } from '../event-lookup.js';
-import { dueCopiesOf } from '../schedule/due-copies.js';
-import { firstOf, retryIfOvertaken } from '../stream-group.js';
+import { DEAD_LETTERS } from '../append/event-checks.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
+import { dueCopiesOf } from '../lookup/due-copies.js';
+import type { EventLookup, LastBatch } from '../lookup/event-lookup.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
 import { ErasureMatcher, isBelow } from './matcher.js';
 
 const EVENTS_PER_PAGE = 256;

@@ -1,7 +1,7 @@
 import type { Waiter } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { LinkReader } from '../added-tags/link-reader.js';
 import type { Span } from './keys/posting.js';
+import type { LinkReader } from './links/link-reader.js';
 import { IndexView } from './query/index-view.js';
 import { IndexFault, type Purge } from './tree/folder.js';
 import type { EventIndexOptions, IndexedLog } from './upkeep/index-options.js';

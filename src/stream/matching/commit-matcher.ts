@@ -12,9 +12,9 @@ import {
   type Selection,
   selectingEvents,
 } from '../../wire/index.js';
-import { firstOf, type StreamGroup, type StreamOptions } from '../stream-group.js';
+import { firstOf, type StreamGroup, type StreamOptions } from '../base/stream-group.js';
+import type { MatchMemory } from '../context/match-memory.js';
 import { FilterTrie } from './filter-trie.js';
-import type { MatchMemory } from './match-memory.js';
 import { Match, SharedBatch } from './matches.js';
 import { Pacer } from './pacer.js';
 import { BROADCAST_PACING, loadPacing } from './pacing.js';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../raft-group/index.js';
-import type { StreamGroup } from '../stream-group.js';
+import type { StreamGroup } from '../base/stream-group.js';
 import type { Pacing } from './pacer.js';
 
 /** With fewer consumers in a round, a pause would add more latency than it saves work. */

@@ -1,6 +1,6 @@
 import { type LogIndex, logIndex } from '../../base/index.js';
 import type { Filter } from '../../wire/index.js';
-import type { MatchMemory } from './match-memory.js';
+import type { MatchMemory } from '../context/match-memory.js';
 import { type Match, MatchStep } from './matches.js';
 import type { Pacer } from './pacer.js';
 

@@ -1,9 +1,9 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { checkpointProgress, type Projection } from '../../machine/stream/index.js';
+import type { DeferredProgress, WriteProgress } from '../base/deferred-progress.js';
+import type { StreamOptions } from '../base/stream-group.js';
 import type { AppendProgress } from '../consumers/progress-committer.js';
-import type { DeferredProgress, WriteProgress } from '../deferred-progress.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
-import type { StreamOptions } from '../stream-group.js';
 import type { Projections } from './projections.js';
 
 export interface CheckpointCommitterOptions extends Pick<StreamOptions, 'group' | 'clock'> {

@@ -12,9 +12,9 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { compileStoredFilter } from '../../wire/index.js';
+import { firstOf, type StreamOptions } from '../base/stream-group.js';
 import { type CountedLog, scanToCount } from '../consumers/tally.js';
 import type { EventIndex } from '../event-index/index.js';
-import { firstOf, type StreamOptions } from '../stream-group.js';
 import type { CheckpointCommitter } from './checkpoint-committer.js';
 import type { Projections } from './projections.js';
 

@@ -1,5 +1,5 @@
 import { dueNamespace, type Event, NAME_END, originalOf } from '../../event/index.js';
-import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
 
 /**
  * Whether a scheduled event that is no longer pending was released, as opposed to cancelled. Events are released in the

@@ -2,6 +2,7 @@ import type { TimeSlices } from '../../async/index.js';
 import { counter, LIMITS, type LogIndex } from '../../base/index.js';
 import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../../event/index.js';
 import { END_OF_SCHEDULE } from '../../machine/stream/index.js';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import {
   type EventIndex,
   type IndexView,
@@ -10,8 +11,7 @@ import {
   scanSchedule,
   schedulePage,
 } from '../event-index/index.js';
-import type { EventLookup, LastBatch } from '../event-lookup.js';
-import { firstOf, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
+import type { EventLookup, LastBatch } from '../lookup/event-lookup.js';
 
 export interface ScheduleSource {
   readonly group: StreamGroup;

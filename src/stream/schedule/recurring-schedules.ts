@@ -21,8 +21,8 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
-import type { EventChecks } from '../event-checks.js';
-import type { StreamOptions } from '../stream-group.js';
+import type { EventChecks } from '../append/event-checks.js';
+import type { StreamOptions } from '../base/stream-group.js';
 import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
 import { timingRefusalOf } from './cron-dialects.js';
 import { DueTimer } from './due-timer.js';

@@ -13,7 +13,7 @@ import {
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { RetentionHold, StreamOptions } from '../stream-group.js';
+import type { RetentionHold, StreamOptions } from '../base/stream-group.js';
 import { DueTimer } from './due-timer.js';
 import { hasDueCopy } from './find-due-copy.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { PlainReads } from '../../../src/client/compat/plain-reads.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
+import { PlainReads } from '../../../src/client/connection/plain-reads.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { packBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { actorId, counter } from '../../../src/base/index.js';
 import { Delivery as DeliveryOf } from '../../../src/client/consumers/delivery.js';
 import type { CallOptions, Delivery } from '../../../src/client/index.js';
+import { UNTYPED_FORM } from '../../../src/client/produce/event-form.js';
 import { plainEvent } from '../../../src/client/read/event.js';
-import { UNTYPED_FORM } from '../../../src/client/typed/event-form.js';
 
 /** Creates a delivery whose leader never responds. */
 function delivered(sent: string[]): Delivery {

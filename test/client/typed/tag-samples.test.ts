@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fetchTagSamples } from '../../../src/client/migration/tag-samples.js';
+import { fetchTagSamples } from '../../../src/client/typed/migration/tag-samples.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
 

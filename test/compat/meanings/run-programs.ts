@@ -10,7 +10,7 @@ import * as v from 'valibot';
 import { WebSocket } from 'ws';
 import type * as commandLine from '../../../cli/command-line.js';
 import type * as clients from '../../../src/client/index.js';
-import type * as clientWarnings from '../../../src/client/warnings.js';
+import type * as clientWarnings from '../../../src/client/options/warnings.js';
 import type * as nodes from '../../../src/node/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import type { Outcome } from './outcomes.js';

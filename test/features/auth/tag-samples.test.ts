@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { fetchTagSamples } from '../../../src/client/migration/tag-samples.js';
+import { fetchTagSamples } from '../../../src/client/typed/migration/tag-samples.js';
 import { securedNode } from '../derived/fixture.js';
 import { importUsers, UNTAGGED } from '../migration/fixture.js';
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
-import { UNTYPED_FORM } from '../../../src/client/typed/event-form.js';
+import { UNTYPED_FORM } from '../../../src/client/produce/event-form.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';

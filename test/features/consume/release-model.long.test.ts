@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
-import { KindSurvey } from '../../../src/client/migration/kind-survey.js';
-import { TagWatch } from '../../../src/client/migration/tag-watch.js';
+import { KindSurvey } from '../../../src/client/typed/migration/kind-survey.js';
+import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
 import { PassedEvents } from '../../../src/stream/consumers/passed-events.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';

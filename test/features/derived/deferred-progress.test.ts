@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { Event, ProjectionRunOptions } from '../../../src/client/index.js';
 import { Lease } from '../../../src/client/projections/lease.js';
-import { DeferredProgress } from '../../../src/stream/deferred-progress.js';
+import { DeferredProgress } from '../../../src/stream/base/deferred-progress.js';
 import { CheckpointCommitter } from '../../../src/stream/projections/checkpoint-committer.js';
 import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';

@@ -1,7 +1,7 @@
 /** Counts what an erasure reads besides its own events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SelectedTags } from '../../../src/stream/added-tags/selected-tags.js';
+import { SelectedTags } from '../../../src/stream/erasure/selected-tags.js';
 import { ErasureMatcher } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';

@@ -14,9 +14,9 @@ import {
 } from '../../../src/offline/index.js';
 import { Journal } from '../../../src/storage/log/journal.js';
 import { LogPurge } from '../../../src/storage/log/log-purge.js';
+import type { RecordPurge } from '../../../src/stream/base/ports.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing } from '../../../src/stream/index.js';
-import type { RecordPurge } from '../../../src/stream/ports.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
 import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';

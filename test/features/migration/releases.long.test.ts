@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
-import { TagWatch } from '../../../src/client/migration/tag-watch.js';
+import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { idAt } from '../../support/ids.js';
 import { until } from '../../support/until.js';

@@ -8,7 +8,7 @@ import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 import { RaftGroup } from '../../../src/raft-group/raft-group.js';
 import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.js';
-import { KeyLookup } from '../../../src/stream/key-lookup.js';
+import { KeyLookup } from '../../../src/stream/append/key-lookup.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';

@@ -38,7 +38,7 @@ import {
   versionRequiredByState,
   withImportStep,
 } from '../../../src/machine/stream/index.js';
-import { encodeLinks } from '../../../src/stream/added-tags/links.js';
+import { encodeLinks } from '../../../src/stream/event-index/links/links.js';
 import { sha256Hex } from '../../../src/wire/index.js';
 import { definitionWith } from '../../support/definitions.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';

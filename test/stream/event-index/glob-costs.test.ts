@@ -11,8 +11,8 @@ import {
 } from '../../../src/event/index.js';
 import { scopeOf } from '../../../src/service/auth/authorize.js';
 import { filterFor } from '../../../src/service/read/read-request.js';
-import { scanLog } from '../../../src/stream/consumers/log-scan.js';
 import { UNSLICED } from '../../../src/stream/index.js';
+import { scanLog } from '../../../src/stream/lookup/log-scan.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';

@@ -12,10 +12,10 @@ import {
   matchesQuery,
   type Query,
 } from '../../../src/event/index.js';
-import { selected } from '../../../src/stream/consumers/selected.js';
 import { ComponentPattern, componentKeysOf } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { withDueCopies } from '../../../src/stream/schedule/due-copies.js';
+import { withDueCopies } from '../../../src/stream/lookup/due-copies.js';
+import { selected } from '../../../src/stream/lookup/selected.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';
 import { scaled } from '../../support/scale.js';
 import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compileNamespaces, dueNamespace, narrowed } from '../../../src/event/index.js';
+import { withDueCopies } from '../../../src/stream/lookup/due-copies.js';
 import { FilterTrie } from '../../../src/stream/matching/filter-trie.js';
-import { withDueCopies } from '../../../src/stream/schedule/due-copies.js';
 import { fc } from '../../support/fast-check.js';
 import { scaled } from '../../support/scale.js';
 

@@ -3,7 +3,7 @@ import { firstWhere, LIMITS, logIndex } from '../../../base/index.js';
 import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../../event/index.js';
 import { decodeErasure, decodeScheduleUpdate } from '../../../machine/stream/index.js';
 import type { LogRecord } from '../../../wire/index.js';
-import type { CommittedLog } from '../../ports.js';
+import type { CommittedLog } from '../../base/ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 

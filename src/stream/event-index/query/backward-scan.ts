@@ -1,6 +1,6 @@
 import { assert, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../../base/index.js';
 import { type LogRecord, plainSizeOf } from '../../../wire/index.js';
-import type { CommittedLog } from '../../ports.js';
+import type { CommittedLog } from '../../base/ports.js';
 import type { Span } from '../keys/posting.js';
 
 /** Most backward reads want only the newest few events. */

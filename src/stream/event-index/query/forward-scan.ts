@@ -1,6 +1,6 @@
 import { LIMITS, logIndex } from '../../../base/index.js';
 import { type LogRecord, plainSizeOf } from '../../../wire/index.js';
-import type { CommittedLog } from '../../ports.js';
+import type { CommittedLog } from '../../base/ports.js';
 import type { Span } from '../keys/posting.js';
 
 /** Many reads want only one page of events, so steps start small and grow. */

@@ -1,6 +1,6 @@
 import { ANY_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
 import { type EventRow, eventOfRow } from '../../../wire/index.js';
-import { UNSLICED } from '../../ports.js';
+import { UNSLICED } from '../../base/ports.js';
 import { isLinkKey, KEY_KINDS } from '../keys/keys.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';
 import type { IndexView } from './index-view.js';

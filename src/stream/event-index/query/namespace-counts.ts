@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { LIMITS } from '../../../base/index.js';
 import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import type { NamespaceCount } from '../../ports.js';
+import type { NamespaceCount } from '../../base/ports.js';
 import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from '../keys/keys.js';
 import type { IndexPart, Span } from '../keys/posting.js';
 import { type EventCount, type Hidden, VisibleCounts } from './visible-counts.js';

@@ -2,7 +2,7 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { actorId, type CounterSet, counter } from '../../../base/index.js';
 import { ERASED_NAMESPACE, type EventId } from '../../../event/index.js';
-import type { NamespaceCount } from '../../ports.js';
+import type { NamespaceCount } from '../../base/ports.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { counterKey, KEY_KINDS } from '../keys/keys.js';
 import {

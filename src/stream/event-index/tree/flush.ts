@@ -1,6 +1,6 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { uint32At, type Work } from '../../../base/index.js';
-import { UNSLICED } from '../../ports.js';
+import { UNSLICED } from '../../base/ports.js';
 import { keyEnd, sortEntries } from './entries.js';
 import type { FileEntry, FlushJob, IndexFolder, RunTarget, TableContent } from './folder.js';
 import { KeyedPostings } from './keyed-postings.js';

@@ -1,6 +1,6 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { present } from '../../../base/index.js';
-import { UNSLICED } from '../../ports.js';
+import { UNSLICED } from '../../base/ports.js';
 import { type Posting, readPosting } from '../keys/posting.js';
 import type { Block } from './block.js';
 import { compareEntries } from './entries.js';

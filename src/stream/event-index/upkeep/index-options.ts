@@ -1,8 +1,8 @@
 import type { ActorId, LogIndex } from '../../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
-import type { CountedLog } from '../../added-tags/events-at.js';
 import type { IndexFormat } from '../keys/posting.js';
+import type { CountedLog } from '../links/events-at.js';
 import type { IndexBudget } from '../tree/budget.js';
 import type { IndexFolder } from '../tree/folder.js';
 import type { BuildKind } from './build-progress.js';

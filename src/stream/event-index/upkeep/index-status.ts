@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../base/index.js';
-import { LinkReader } from '../../added-tags/link-reader.js';
 import type { Span } from '../keys/posting.js';
+import { LinkReader } from '../links/link-reader.js';
 import type { IndexTree } from '../tree/index-tree.js';
 import { Backoff } from './backoff.js';
 import { type BuildKind, BuildProgress } from './build-progress.js';

@@ -1,7 +1,7 @@
 import type { Semaphore, TimeSlices } from '../../../async/index.js';
 import { LIMITS } from '../../../base/index.js';
 import type { Clock, CurrentRedaction } from '../../../raft-group/index.js';
-import type { CountedLog } from '../../added-tags/events-at.js';
+import type { CountedLog } from '../links/events-at.js';
 import { IndexFault } from '../tree/folder.js';
 import type { IndexTree, Rewrite, TreeOptions } from '../tree/index-tree.js';
 import { MemoryTable } from '../tree/memory-table.js';

@@ -1,0 +1,372 @@
+import type { Permission } from '../../base/index.js';
+import {
+  checkRange,
+  credentialProblem,
+  FlotillaError,
+  invalidArgument,
+  knownPermission,
+  LIMITS,
+  namesGroups,
+} from '../../base/index.js';
+import { checkTokenLimits } from '../../event/index.js';
+import { type ConnectionString, OPERATIONS, requirementOf } from '../../operations/index.js';
+import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../../rpc/index.js';
+import { proto } from '../../wire/index.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import { unsupported } from '../connection/learned-version.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { markReturned } from '../options/returned-lists.js';
+import { type Grant, permissionsOf } from './grants.js';
+import { listPage, type PageOptions } from './list-page.js';
+
+const ACCESS = proto.AccessServiceDefinition;
+
+export type { Grant };
+
+/** An API key or a user, without its secret. */
+export interface AccountInfo {
+  readonly name: string;
+  readonly permissions: readonly Permission[];
+  /** For example, `append=100/s`. If empty, the nodes' limits apply. */
+  readonly rateLimits: readonly string[];
+  /** Unix milliseconds. */
+  readonly createdMs: number;
+}
+
+export interface AccountOptions extends CallOptions {
+  /**
+   * Per-node limits per second, minute or hour, such as `append=100/s` (events) or `read=600/m` (calls). Default: the
+   * nodes' `--rate-limit`.
+   */
+  readonly rateLimits?: readonly string[] | undefined;
+}
+
+export interface NewApiKey extends AccountInfo {
+  /** The value for the client's `apiKey` option. It is returned only once. */
+  readonly secret: string;
+}
+
+export interface RevocationOptions extends CallOptions {
+  /** `list` returns the account's webhooks, which keep delivering. `pause` also pauses them. */
+  readonly webhooks: 'list' | 'pause';
+}
+
+/** The webhooks and schedules that remain after an API key is revoked or a user is deleted. */
+export interface Revocation {
+  readonly webhooks: readonly AccountWebhook[];
+  /** The account's recurring schedules, which are paused until another account sets them. Absent if it had none. */
+  readonly schedules?: readonly { readonly stream: string; readonly name: string }[];
+  /** Streams that did not respond in time. They may have more webhooks, which may still be running. */
+  readonly uncheckedStreams: readonly string[];
+}
+
+/** A webhook that an account created, or whose URL it changed last. */
+export interface AccountWebhook {
+  readonly stream: string;
+  readonly name: string;
+  readonly url: string;
+  readonly paused: boolean;
+}
+
+const checkRevocation = optionsCheck<RevocationOptions>({ webhooks: 'any', signal: 'signal' });
+
+export interface RotationOptions extends CallOptions {
+  /** How long the old secret and the tokens issued with it stay valid, up to 30 days. Default: one day. */
+  readonly overlapMs?: number | undefined;
+}
+
+export interface ChangeOptions extends CallOptions {
+  /** The user whose password changes. Default: the owner of this client's token. */
+  readonly user?: string | undefined;
+}
+
+/** The credentials, scope and lifetime of a new token. */
+export interface TokenOptions extends CallOptions {
+  /** The user to log in. Omit the key to derive the token from this client's credentials; `undefined` is refused. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** A subset of the owner's permissions. Omit the key for all of them; `undefined` is refused. */
+  readonly permissions?: readonly Grant[] | undefined;
+  /** Default: the node's `--max-token-age`, which defaults to one day. */
+  readonly lifetimeMs?: number | undefined;
+}
+
+export interface NewToken {
+  /** The value for the client's `token` option. */
+  readonly token: string;
+  /** Unix milliseconds. */
+  readonly expiresMs: number;
+}
+
+/** TLS settings and credentials for a secured cluster. */
+export interface AccessOptions {
+  /**
+   * The CA certificate (PEM) that verifies the nodes, as printed by `flotilla cluster ca`. With `apiKey`, it defaults
+   * to the CAs that Node.js trusts.
+   */
+  readonly ca?: string | undefined;
+  /** Authenticates the client. It is sent only over TLS. */
+  readonly apiKey?: string | undefined;
+  /**
+   * A token from {@link Access.createToken}, used instead of an API key, or a function that returns one. The client
+   * calls the function on first use, shortly before the token expires, and if a node rejects the token. The function
+   * must not use this client.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
+  /** A client certificate signed by the cluster's CA, used instead of an API key. It grants full access. */
+  readonly identity?: Identity | undefined;
+}
+
+const checkAccount = optionsCheck<AccountOptions>({ rateLimits: 'any', signal: 'signal' });
+
+const checkRotation = optionsCheck<RotationOptions>({ overlapMs: 'any', signal: 'signal' });
+
+const checkChange = optionsCheck<ChangeOptions>({ user: 'string', signal: 'signal' });
+
+const checkToken = optionsCheck<TokenOptions>(
+  {
+    user: 'string',
+    password: 'string',
+    permissions: 'any',
+    lifetimeMs: 'number',
+    signal: 'signal',
+  },
+  { refused: /^(?:action|allow|grant|role|scope)s?$/i },
+);
+
+/** Builds the TLS and credential settings. Throws INVALID_ARGUMENT naming the invalid option. */
+export function securityOf(options: AccessOptions, url?: ConnectionString): ChannelSecurity {
+  checkOptions(options, { ca: 'string', apiKey: 'string' });
+  const { ca, apiKey = url?.secret, token = apiKey, identity } = options;
+  if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
+    throw invalidArgument('token: must be a string or a function that returns one');
+  if (url?.isSecure !== true && ca === undefined && token === undefined && identity === undefined)
+    return Reflect.get(options, ROUTED_CHANNEL) ?? NO_SECURITY;
+  const fixed = typeof token === 'string' ? token.trim() : undefined;
+  const problem = credentialProblem(fixed);
+  if (problem !== undefined) throw invalidArgument(`${options.token === undefined ? 'apiKey' : 'token'}: ${problem}`);
+  const authorities = ca === undefined ? [] : [ca];
+  return channelSecurity({ authorities, fingerprints: url?.fingerprints, apiKey: fixed, identity });
+}
+
+/** Manages the API keys, users and tokens of a secured cluster. */
+export class Access {
+  /** @internal Set by a typed client, which refuses templates in permissions. */
+  checkGlob: ((glob: string, field: string) => void) | undefined;
+  private readonly context: ClientContext;
+
+  constructor(context: ClientContext) {
+    this.context = context;
+  }
+
+  /**
+   * Creates an API key and returns its secret, which cannot be retrieved later. Rejects with ALREADY_EXISTS if the name
+   * is taken.
+   *
+   * @example
+   * const { secret } = await client.access.createKey('shop', [{ actions: ['append'], namespaces: ['/orders/*'] }]);
+   */
+  async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
+    checkText(name, 'name');
+    const rateLimits = rateLimitsOf(options);
+    const request = { name, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
+    const callOptions = { signal: options.signal };
+    const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, callOptions);
+    await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
+    return { ...infoOf(answer.apiKey), secret: answer.secret };
+  }
+
+  /** Lists API keys in creation order, or a page of them by name. */
+  async keys(options: PageOptions = {}): Promise<AccountInfo[]> {
+    return await listPage(options, async (page, callOptions) => {
+      const { apiKeys } = await callWithRetry(this.context, ACCESS, 'listApiKeys', page, callOptions);
+      return apiKeys.map(infoOf);
+    });
+  }
+
+  /** Returns an API key, or rejects with NOT_FOUND. */
+  async key(name: string, options: CallOptions = {}): Promise<AccountInfo> {
+    checkText(name, 'name');
+    const call = { signal: signalOf(options) };
+    return infoOf((await callWithRetry(this.context, ACCESS, 'getApiKey', { name }, call)).apiKey);
+  }
+
+  /** Replaces an API key's secret and returns the new one. Rejects with NOT_FOUND for an unknown key. */
+  async rotateKey(name: string, options: RotationOptions = {}): Promise<string> {
+    checkText(name, 'name');
+    const call = { signal: signalOf(options, checkRotation) };
+    const { overlapMs = LIMITS.secretOverlapMs } = options;
+    checkRange('overlapMs', overlapMs, 0, LIMITS.secretOverlapMsMax);
+    return (await callWithRetry(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
+  }
+
+  /**
+   * Revokes an API key, ends its open calls and releases its leases. Rejects with NOT_FOUND for an unknown key.
+   *
+   * @example
+   * const { webhooks } = await client.access.revokeKey('shop', { webhooks: 'pause' });
+   */
+  revokeKey(name: string, options: RevocationOptions): Promise<Revocation>;
+  revokeKey(name: string, options?: CallOptions): Promise<void>;
+  async revokeKey(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+    return await removeAccount(this.context, 'revokeApiKey', name, options);
+  }
+
+  /**
+   * Creates a user, who logs in with {@link createToken}. Rejects with ALREADY_EXISTS if the name is taken.
+   *
+   * @example
+   * await client.access.createUser('ann', password, [{ actions: ['read'] }]);
+   */
+  async createUser(
+    name: string,
+    password: string,
+    permissions: readonly Grant[],
+    options: AccountOptions = {},
+  ): Promise<AccountInfo> {
+    checkText(name, 'name');
+    checkText(password, 'password');
+    const rateLimits = rateLimitsOf(options);
+    const request = { name, password, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
+    const callOptions = { signal: options.signal };
+    const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, callOptions);
+    await requireGroupsKept(request, user, () => this.deleteUser(name));
+    return infoOf(user);
+  }
+
+  /** Lists users in creation order, or a page of them by name. */
+  async users(options: PageOptions = {}): Promise<AccountInfo[]> {
+    return await listPage(options, async (page, callOptions) => {
+      const { users } = await callWithRetry(this.context, ACCESS, 'listUsers', page, callOptions);
+      return users.map(infoOf);
+    });
+  }
+
+  /** Returns a user, or rejects with NOT_FOUND. */
+  async user(name: string, options: CallOptions = {}): Promise<AccountInfo> {
+    checkText(name, 'name');
+    const call = { signal: signalOf(options) };
+    return infoOf((await callWithRetry(this.context, ACCESS, 'getUser', { name }, call)).user);
+  }
+
+  /** Resets a user's password and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
+  async setPassword(name: string, password: string, options: CallOptions = {}): Promise<void> {
+    checkText(name, 'name');
+    checkText(password, 'password');
+    await callWithRetry(this.context, ACCESS, 'setPassword', { name, password }, { signal: signalOf(options) });
+  }
+
+  /**
+   * Changes a password, given the current one, and invalidates the user's tokens. The user defaults to the owner of
+   * this client's token. Fails like {@link createToken}.
+   */
+  async changePassword(password: string, newPassword: string, options: ChangeOptions = {}): Promise<void> {
+    checkText(password, 'password');
+    checkText(newPassword, 'newPassword');
+    checkChange(options);
+    const request = { user: options.user ?? '', password, newPassword };
+    await callWithRetry(this.context, ACCESS, 'changePassword', request, { signal: options.signal });
+  }
+
+  /** Deletes a user, with the same effects as {@link revokeKey}. Rejects with NOT_FOUND for an unknown user. */
+  deleteUser(name: string, options: RevocationOptions): Promise<Revocation>;
+  deleteUser(name: string, options?: CallOptions): Promise<void>;
+  async deleteUser(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+    return await removeAccount(this.context, 'deleteUser', name, options);
+  }
+
+  /**
+   * Creates an expiring token from a user's password or this client's credentials. Rejects with UNAUTHENTICATED for a
+   * wrong password, TOO_MANY_REQUESTS after repeated failures, and PERMISSION_DENIED if the token would exceed its
+   * owner's permissions.
+   *
+   * @example
+   * const { token } = await client.access.createToken({ user: 'ann', password });
+   */
+  async createToken(options: TokenOptions = {}): Promise<NewToken> {
+    checkToken(options);
+    checkTokenLimits(options);
+    // The protocol treats a lifetime of 0 as unrestricted, so reject it here.
+    if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
+    const { user = '', password = '', permissions, lifetimeMs = 0 } = options;
+    checkRange('lifetimeMs', lifetimeMs, 0, Number.MAX_SAFE_INTEGER);
+    const request = {
+      user,
+      password,
+      permissions: permissions === undefined ? [] : permissionsOf(permissions, 'token', this.checkGlob),
+      lifetimeMs,
+    };
+    // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to
+    // verify a password.
+    const answer = await callWithRetry(this.context, ACCESS, 'createToken', request, {
+      signal: signalOf({ signal: options.signal }),
+      skipsVersionCheck: true,
+    });
+    await requireGroupsKept(request, answer);
+    return { token: answer.token, expiresMs: answer.expiresMs };
+  }
+}
+
+type WithPermissions = Pick<proto.ApiKey, 'permissions'>;
+
+/**
+ * Throws instead of returning a credential if an old node ignored its consumer group restrictions. Checking the node's
+ * version first is not enough: a login has no credentials for that check, and a load balancer can send the two requests
+ * to different nodes.
+ */
+async function requireGroupsKept(
+  request: WithPermissions,
+  created: WithPermissions | undefined,
+  undo?: () => Promise<void>,
+): Promise<void> {
+  // Leave the actions out of this check, because an old node rejects an unknown action instead of ignoring it.
+  const permissions = request.permissions.map((permission) => ({ ...permission, actions: [] }));
+  const needed = requirementOf(OPERATIONS.createToken, { permissions });
+  if (needed === undefined || created?.permissions.some(namesGroups) === true) return;
+  const problem = `the node ${unsupported(needed)}`;
+  try {
+    await undo?.();
+  } catch (cause) {
+    throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, and delete the unlimited account that it created`, {
+      cause,
+    });
+  }
+  throw new FlotillaError('UPGRADE_NEEDED', problem);
+}
+
+function rateLimitsOf(options: AccountOptions): string[] {
+  checkAccount(options);
+  const { rateLimits = [] } = options;
+  checkTexts(rateLimits, 'rateLimits');
+  return [...rateLimits];
+}
+
+function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
+  if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
+  const { name, permissions, rateLimits, createdMs } = account;
+  for (const { streams, namespaces } of permissions) markReturned(streams, namespaces);
+  return { name, permissions: permissions.map(knownPermission), rateLimits, createdMs };
+}
+
+async function removeAccount(
+  context: ClientContext,
+  method: 'revokeApiKey' | 'deleteUser',
+  name: string,
+  options: Partial<RevocationOptions>,
+): Promise<Revocation | undefined> {
+  checkText(name, 'name');
+  const signal = signalOf(options, checkRevocation);
+  const mode = wordOf(options.webhooks, ['list', 'pause'], 'webhooks');
+  const pauseWebhooks = mode === 'pause';
+  const { webhooks, schedules, uncheckedStreams } = await callWithRetry(
+    context,
+    ACCESS,
+    method,
+    { name, pauseWebhooks },
+    { signal },
+  );
+  return mode === undefined ? undefined : { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };
+}

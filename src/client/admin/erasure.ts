@@ -1,0 +1,334 @@
+import { CounterSet, FlotillaError, invalidArgument, LIMITS, messageOf, present } from '../../base/index.js';
+import {
+  checkRestriction,
+  checkSelection,
+  itemsWith,
+  optionOfType,
+  orSingle,
+  type TermChecks,
+} from '../../event/index.js';
+import { FEATURES } from '../../operations/index.js';
+import {
+  ancestorsIn,
+  checkExclusions,
+  compileErasureSelector,
+  ERASURE_CHECKS,
+  proto,
+  requireAtMost,
+  type StreamAncestor,
+  sha256Hex,
+  skippedEventsWarning,
+} from '../../wire/index.js';
+import { isActive, whenActive } from '../connection/active-version.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOnce } from '../options/warnings.js';
+import { type FilterOptions, filterOf } from '../read/filter-options.js';
+import { warnOfIncompleteTags } from './incomplete-tags.js';
+
+const ERASURE = proto.ErasureServiceDefinition;
+
+/**
+ * Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. A key
+ * whose value is undefined or empty is refused, because ignoring it would erase more.
+ */
+export interface ErasureSelector extends FilterOptions {
+  /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
+  readonly ids?: readonly string[] | undefined;
+}
+
+export interface EraseOptions extends CallOptions {
+  /** Only count the events. */
+  readonly dryRun?: boolean | undefined;
+  /**
+   * If more events match, not counting their copies, the call erases nothing and rejects with CONDITION_FAILED. This
+   * also applies to a dry run. Every node must run 0.4.0 or later.
+   */
+  readonly maxEvents?: number | undefined;
+  /** Stored with the erasure and logged, so it must not hold personal data. At most 1,024 bytes. */
+  readonly reason?: string | undefined;
+}
+
+/** One replica's progress in removing the events of an erasure from its files. */
+export interface ReplicaPurge {
+  readonly actorId: number;
+  /** A `pending` replica has not received the erasure yet. A `hidden` one still has the events in its files. */
+  readonly state: 'unreachable' | 'pending' | 'hidden' | 'purged';
+  /** The number of log bytes that the replica's running purge has read or rewritten. */
+  readonly processedBytes: number;
+  /** Why the purge is delayed, such as a full disk. Empty if it is not delayed. */
+  readonly problem: string;
+  /** The time until the purge starts, if the node's `--purge-delay` postpones it. */
+  readonly startsInMs?: number;
+}
+
+/** The progress of an erasure in the continuous backup. */
+export interface BackupPurge {
+  readonly url: string;
+  /** A `pending` erasure is not uploaded yet. Restores apply a `hidden` one, but the bytes are still in the bucket. */
+  readonly state: 'pending' | 'hidden' | 'purged';
+  /** The backup may hold events that the stream no longer has. Erase those with `flotilla erase --backup URL`. */
+  readonly holdsOlderEvents: boolean;
+}
+
+export interface PurgedOptions extends CallOptions {
+  /** Called after each poll, about four times a second. */
+  readonly onProgress?: ((replicas: readonly ReplicaPurge[]) => void) | undefined;
+}
+
+const TERM = orSingle(checkRestriction);
+const ITEM_CHECKS = { glob: TERM, subtree: TERM, templates: TERM, types: TERM, tags: TERM };
+const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
+  ids: TERM,
+  ...ITEM_CHECKS,
+  anyOf: itemsWith({ ...ITEM_CHECKS, globs: TERM, subtrees: TERM }),
+  type: TERM,
+  where: TERM,
+  exclude: orSingle(checkExclusions),
+  ignoreCase: optionOfType('boolean'),
+};
+
+const checkEraseOptions = optionsCheck<EraseOptions>(
+  { dryRun: 'boolean', maxEvents: 'number', reason: 'string', signal: 'signal' },
+  { refused: /(?:)/ },
+);
+const checkPurgedOptions = optionsCheck<PurgedOptions>({ onProgress: 'function', signal: 'signal' });
+
+/** An erasure, or the result of a dry run. */
+export class Erasure {
+  /** Increases with each erasure of the stream. It is 0 in a dry run. */
+  readonly id: number;
+  /** Undefined in a dry run. */
+  readonly time: Date | undefined;
+  /** The number of selected events. */
+  readonly events: number;
+  /** The number of copies of those events: parked copies, dead letters and due copies of scheduled events. */
+  readonly copies: number;
+  /** The name of the account that requested the erasure. */
+  readonly account: string;
+  readonly reason: string;
+  /** False in a dry run, and if the erasure is still running or was interrupted. If it was interrupted, repeat it. */
+  readonly complete: boolean;
+  readonly #context: ClientContext;
+  readonly #incarnation: string;
+  readonly #lastIndex: number;
+
+  /** @internal */
+  constructor(context: ClientContext, incarnation: string, erasure: proto.Erasure) {
+    this.id = erasure.id;
+    this.time = erasure.id === 0 ? undefined : new Date(erasure.timeMs);
+    this.events = erasure.events;
+    this.copies = erasure.copies;
+    this.account = erasure.account;
+    this.reason = erasure.reason;
+    this.complete = erasure.complete;
+    this.#context = context;
+    this.#incarnation = incarnation;
+    this.#lastIndex = erasure.lastIndex;
+  }
+
+  /** Asks every replica for its progress. */
+  async progress(options: CallOptions = {}): Promise<ReplicaPurge[]> {
+    return this.progressIn(await this.poll(options));
+  }
+
+  /** Resolves to undefined if the cluster has no continuous backup. {@link purged} does not wait for the backup. */
+  async backupProgress(options: CallOptions = {}): Promise<BackupPurge | undefined> {
+    return this.backupIn(await this.poll(options));
+  }
+
+  /** @internal */
+  backupIn({ backup }: proto.GetPurgeProgressResponse): BackupPurge | undefined {
+    if (backup === undefined) return undefined;
+    const { url, hiddenThrough, purgedThrough, holdsOlderEvents } = backup;
+    const unpurged = hiddenThrough >= this.#lastIndex ? 'hidden' : 'pending';
+    return { url, state: purgedThrough >= this.#lastIndex ? 'purged' : unpurged, holdsOlderEvents };
+  }
+
+  /** @internal Asks every replica how far it has purged. One report covers all erasures of the stream. */
+  async poll(options: CallOptions = {}): Promise<proto.GetPurgeProgressResponse> {
+    if (this.id === 0) throw invalidArgument('a dry run erases nothing, so there is no purge to wait for');
+    const context = this.#context;
+    const request = { stream: context.stream, incarnation: this.#incarnation };
+    return await callWithRetry(context, ERASURE, 'getPurgeProgress', request, {
+      signal: signalOf(options),
+    });
+  }
+
+  /** @internal */
+  progressIn({ replicas }: proto.GetPurgeProgressResponse): ReplicaPurge[] {
+    return replicas.map(({ actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem, startsInMs }) => {
+      if (purgedThrough >= this.#lastIndex) return { actorId, state: 'purged', processedBytes: 0, problem: '' };
+      const state = hiddenThrough >= this.#lastIndex ? 'hidden' : 'pending';
+      return {
+        actorId,
+        state: reachable ? state : 'unreachable',
+        processedBytes,
+        problem,
+        ...(startsInMs && { startsInMs }),
+      };
+    });
+  }
+
+  /**
+   * Resolves once every replica has removed the events from its files. It keeps waiting for a replica that is down,
+   * so pass a signal to limit the wait.
+   *
+   * @example
+   * await erasure.purged({ signal: AbortSignal.timeout(600_000) });
+   */
+  async purged(options: PurgedOptions = {}): Promise<void> {
+    const signal = signalOf(options, checkPurgedOptions);
+    for (;;) {
+      const replicas = await this.progress({ signal });
+      options.onProgress?.(replicas);
+      if (replicas.every(({ state }) => state === 'purged')) return;
+      await pause(LIMITS.purgePollMs, [signal, this.#context.closing]);
+      throwIfAborted(signal);
+    }
+  }
+}
+
+/** The events that a selector covers only with tags that they cannot be given. */
+export interface MissedEvents {
+  /** These fail their definition. */
+  readonly invalidIds: readonly string[];
+  /** Only copies of these are left, which an erasure finds by the original's id. */
+  readonly expiredIds: readonly string[];
+}
+
+/** `findMissed` runs once the request is known to be valid. */
+export async function erase(
+  context: ClientContext,
+  selector: ErasureSelector,
+  options: EraseOptions,
+  findMissed?: (signal: AbortSignal | undefined) => Promise<MissedEvents>,
+): Promise<Erasure> {
+  checkSelection(selector, SELECTOR_CHECKS, 'selector');
+  const signal = signalOf(options, checkEraseOptions);
+  const selection = { ids: [selector.ids ?? []].flat(), filter: filterOf(selector) };
+  compileErasureSelector(selection);
+  const { dryRun = false, reason = '', maxEvents } = options;
+  ERASURE_CHECKS.maxEvents(maxEvents, 'maxEvents');
+  const limit = maxEvents === undefined ? undefined : ({ $case: 'maxEvents', value: maxEvents } as const);
+  // Asking one node for its own version is not enough: a load balancer could send the erasure to an older one.
+  const activation = limit && whenActive(context, FEATURES.erasureLimit);
+  if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
+  const missed = await findMissed?.(signal);
+  const request = {
+    stream: context.stream,
+    incarnation: context.incarnation.first,
+    reason,
+    dryRun,
+    limit,
+    ...selection,
+  };
+  const call = { signal, checkedAs: { maxEvents } };
+  const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, call);
+  const { erasure, incarnation, backup, skippedEvents } = await (missed
+    ? sendWithIds(send, request, missed)
+    : send(request));
+  if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
+  if (skippedEvents > 0)
+    warnOnce(
+      'FLOTILLA_UNERASED_EVENTS',
+      skippedEventsWarning(skippedEvents, selection.filter),
+      sha256Hex(Buffer.from(JSON.stringify([context.stream, selection]))),
+    );
+  if (backup?.holdsOlderEvents)
+    warnOnce(
+      'FLOTILLA_UNERASED_BACKUP',
+      `the backup may hold older events of stream "${context.stream}", which an erasure cannot search; also run ` +
+        `"flotilla erase --backup ${backup.url} --stream ${context.stream}" with the same selector`,
+    );
+  return new Erasure(context, incarnation, present(erasure, 'the response has no erasure'));
+}
+
+/** A request cannot select by a filter or by ids, so this takes two erasures. Purging the second purges both. */
+async function sendWithIds(
+  send: (request: proto.EraseRequest) => Promise<proto.EraseResponse>,
+  request: proto.EraseRequest,
+  { invalidIds, expiredIds }: MissedEvents,
+): Promise<proto.EraseResponse> {
+  const ids = [...invalidIds, ...expiredIds];
+  if (ids.length === 0) return await send(request);
+  const erasureIn = ({ erasure }: proto.EraseResponse) => present(erasure, 'the response has no erasure');
+  const { limit, dryRun } = request;
+  const unlimited = { ...request, limit: undefined };
+  if (limit)
+    requireAtMost(limit.value, erasureIn(await send({ ...unlimited, dryRun: true })).events + invalidIds.length);
+  const filtered = await send({ ...request, limit: limit && { ...limit, value: limit.value - invalidIds.length } });
+  const first = erasureIn(filtered);
+  const response = await send({ ...unlimited, ids, filter: filterOf({}) }).catch((cause: unknown) => {
+    if (dryRun) throw cause;
+    throw new FlotillaError('OUTCOME_UNKNOWN', `the erasure was interrupted; repeat it: ${messageOf(cause)}`, {
+      cause,
+    });
+  });
+  const last = erasureIn(response);
+  // An added tag can outlast its event, in which case both dry runs count the copies.
+  const overlap = dryRun && expiredIds.length > 0 ? erasureIn(await send({ ...unlimited, ids })).copies : 0;
+  return {
+    ...response,
+    skippedEvents: filtered.skippedEvents,
+    erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies - overlap },
+  };
+}
+
+export async function* erasuresOf(
+  context: ClientContext,
+  options: CallOptions,
+): AsyncGenerator<Erasure, void, undefined> {
+  const signal = signalOf(options);
+  for (let before = 0, hasMore = true; hasMore; ) {
+    const page = await callWithRetry(context, ERASURE, 'listErasures', { stream: context.stream, before }, { signal });
+    for (const erasure of page.erasures) yield new Erasure(context, page.incarnation, erasure);
+    before = page.erasures.at(-1)?.id ?? 0;
+    hasMore = page.more;
+  }
+}
+
+/** Erased events of a stream, for `restoreFrom` and `restoreInto`. */
+export interface ErasedRanges {
+  readonly incarnation: string;
+  /** Inclusive ranges of event counters. */
+  readonly ranges: readonly (readonly [first: number, last: number])[];
+  /** Set if the stream was restored or recovered. The entry also applies to the events that it shares with these. */
+  readonly ancestors?: readonly StreamAncestor[];
+  /** Retention had deleted the events up to this counter, so the erasure did not search them. Absent if unknown. */
+  readonly expiredThrough?: number;
+  /** Set on the last entry if retention has deleted the records of earlier erasures. */
+  readonly incomplete?: true;
+}
+
+export async function* exportErasures(
+  context: ClientContext,
+  options: CallOptions,
+): AsyncGenerator<ErasedRanges, void, undefined> {
+  const signal = signalOf(options);
+  // An older node reports 0 even if events had expired.
+  const isExact = await isActive(context, FEATURES.erasureExpiry, signal);
+  let request = { stream: context.stream, incarnation: '', from: 0 };
+  do {
+    const { incarnation, deltas, next, removed, ancestry, expiredThrough } = await callWithRetry(
+      context,
+      ERASURE,
+      'exportErasures',
+      request,
+      {
+        signal,
+      },
+    );
+    if (removed) yield { incarnation, ranges: [], incomplete: true, ...ancestorsIn(ancestry) };
+    else if (deltas.length > 0 || expiredThrough > 0)
+      yield {
+        incarnation,
+        ranges: [...CounterSet.decode(deltas).ranges()],
+        ...((isExact || expiredThrough > 0) && { expiredThrough }),
+        ...ancestorsIn(ancestry),
+      };
+    request = { stream: context.stream, incarnation, from: next };
+  } while (request.from > 0);
+}

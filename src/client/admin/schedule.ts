@@ -1,0 +1,75 @@
+import { LIMITS, present } from '../../base/index.js';
+import { parseEventId } from '../../event/index.js';
+import { eventFromProto, proto } from '../../wire/index.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { checkText } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { countOf } from '../read/bounds.js';
+import { type Event, plainEvent } from '../read/event.js';
+import { type FilterOptions, filterOf, WITHOUT_SUBTREE } from '../read/filter-options.js';
+
+const SCHEDULE = proto.ScheduleServiceDefinition;
+
+/** The protocol encodes each value as its index plus one. */
+const STATES = ['pending', 'due', 'cancelled'] as const;
+
+/** `due`: the event has been released to consumer groups and webhooks. */
+export type ScheduledState = (typeof STATES)[number];
+
+/** Selects scheduled events. By default, all are selected. */
+export interface ScheduledOptions extends CallOptions, Pick<FilterOptions, 'type' | 'types' | 'tags'> {
+  /** One or more namespace globs. */
+  readonly glob?: string | readonly string[] | undefined;
+  /** The maximum number of events. Omit it or use 0 for no limit. */
+  readonly limit?: number | undefined;
+}
+
+const checkScheduledOptions = optionsCheck<ScheduledOptions>({
+  glob: 'any',
+  type: 'any',
+  types: 'any',
+  tags: 'any',
+  limit: 'any',
+  signal: 'signal',
+});
+
+export async function* scheduledEvents(
+  context: ClientContext,
+  options: ScheduledOptions,
+): AsyncGenerator<Event, void, undefined> {
+  const callOptions = { signal: signalOf(options, checkScheduledOptions) };
+  const { glob, type } = options;
+  const terms = { glob, type, types: options.types, tags: options.tags };
+  const { globs, types, tags } = filterOf(terms, context.emptySelections, WITHOUT_SUBTREE);
+  let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
+  let after = '';
+  do {
+    const request = { stream: context.stream, globs, types, tags, limit: Math.min(left, LIMITS.scheduleKeys), after };
+    const { events, next } = await callWithRetry(context, SCHEDULE, 'listScheduled', request, callOptions);
+    for (const event of events) yield plainEvent(eventFromProto(event));
+    left -= events.length;
+    after = next;
+  } while (after !== '' && left > 0);
+}
+
+export async function scheduledState(
+  context: ClientContext,
+  id: string,
+  options: CallOptions,
+): Promise<ScheduledState> {
+  const callOptions = { signal: signalOf(options) };
+  const { state } = await callWithRetry(context, SCHEDULE, 'getScheduled', requestFor(context, id), callOptions);
+  return present(STATES[state - 1], 'the node reports a known state');
+}
+
+export async function cancelScheduled(context: ClientContext, id: string, options: CallOptions): Promise<void> {
+  await callWithRetry(context, SCHEDULE, 'cancelScheduled', requestFor(context, id), { signal: signalOf(options) });
+}
+
+function requestFor({ stream, incarnation }: ClientContext, id: string): proto.CancelScheduledRequest {
+  checkText(id, 'id');
+  parseEventId(id, 'id');
+  return { stream, id, incarnation: incarnation.first };
+}

@@ -1,0 +1,289 @@
+import {
+  FlotillaError,
+  invalidArgument,
+  isError,
+  isStackOverflow,
+  LIMITS,
+  schemaNestingProblem,
+} from '../../base/index.js';
+import { checkStreamName } from '../../event/index.js';
+import {
+  ancestorsIn,
+  encodePayload,
+  invalidPayload,
+  misspelledKeywordIn,
+  proto,
+  type StreamAncestor,
+} from '../../wire/index.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { checkOptions, checkText } from '../options/arguments.js';
+import { optionsCheck } from '../options/option-check.js';
+import { warnOfTemplate } from '../options/template-warning.js';
+import { warnOnce } from '../options/warnings.js';
+import { listPage, type PageOptions } from './list-page.js';
+
+const STREAM = proto.StreamServiceDefinition;
+
+const { ViolationPolicy } = proto;
+
+/** A stream's retention and validation settings. A null limit means unlimited. */
+export interface StreamSettings {
+  readonly maxEvents: number | null;
+  /** Size of the log records that hold the events, as stored. */
+  readonly maxBytes: number | null;
+  readonly maxAgeMs: number | null;
+  /** The schemas that event data must satisfy, keyed by namespace glob. */
+  readonly schemas: Readonly<Record<string, EventSchema>>;
+  /** If true, invalid events are stored under `/$dead` and listed in the receipt instead of being rejected. */
+  readonly deadLetters: boolean;
+  /** If set, only the latest instance of this named producer may append. */
+  readonly writer: string | null;
+}
+
+/** A JSON Schema: draft-07, 2019-09 or 2020-12. */
+export type EventSchema = boolean | Readonly<Record<string, unknown>>;
+
+/** Omitted settings are unchanged. */
+export interface StreamChanges {
+  readonly maxEvents?: number | null | undefined;
+  readonly maxBytes?: number | null | undefined;
+  readonly maxAgeMs?: number | null | undefined;
+  /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */
+  readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
+  readonly deadLetters?: boolean | undefined;
+  readonly writer?: string | null | undefined;
+}
+
+/** The options of `setStream`. */
+export interface SetStreamOptions extends CallOptions {
+  /** Changes nothing, and returns a {@link RetentionPreview}. Needs cluster version 6. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** The effect that a change of retention limits would have on the stream's current events. */
+export interface RetentionPreview {
+  /** The number of events that the changed limits would delete. */
+  readonly deletedEvents: number;
+  /** Null if no event would be deleted. */
+  readonly firstDeletedId: string | null;
+  readonly lastDeletedId: string | null;
+  /** How many of the deleted events stay until a pending scheduled event is due or cancelled. */
+  readonly deferredEvents: number;
+  /** The number of events that would remain afterwards. */
+  readonly retainedEvents: number;
+}
+
+/** A stream's state according to the responding node. */
+export interface StreamInfo {
+  readonly name: string;
+  /** 32 hexadecimal digits; new when the stream is created, restored or recovered. */
+  readonly incarnation: string;
+  readonly settings: StreamSettings;
+  /** Null if the stream is empty. */
+  readonly firstId: string | null;
+  readonly lastId: string | null;
+  /** Counter that the next event will have. */
+  readonly nextCounter: number;
+  /** The streams that this one was restored or recovered from, oldest first. Absent if there are none. */
+  readonly ancestors?: readonly StreamAncestor[];
+  /** The number of retained events. */
+  readonly events: number;
+  /** The size of the log on this node. It can include expired events whose space has not been freed yet. */
+  readonly storedBytes: number;
+  /** This node's log starts after this index. */
+  readonly beginIndex: number;
+  /** The replicas, in ascending order of actor id. */
+  readonly replicas: readonly Replica[];
+  /**
+   * The size of the aggregate snapshots in the log, including superseded and discarded ones, and its limit. Absent
+   * until cluster version 5 is active.
+   */
+  readonly snapshots?: { readonly bytes: number; readonly maxBytes: number | null };
+}
+
+/** One node's copy of a stream. */
+export interface Replica {
+  readonly actorId: number;
+  readonly leader: boolean;
+  /** False while the replica is still being copied to its node. */
+  readonly voter: boolean;
+  /** Committed entries not yet known to be on this replica's disk. Null if the leader was unreachable. */
+  readonly lag: number | null;
+}
+
+/** A stream's entry in the cluster's catalogue. */
+export interface StreamSummary {
+  readonly name: string;
+  /** 32 hexadecimal digits that change when the stream is recreated. */
+  readonly incarnation: string;
+  /** The nodes that have a replica. */
+  readonly actorIds: readonly number[];
+}
+
+/** A new stream's settings. Omitted limits are unlimited. Set schemas after creating the stream. */
+export interface NewStreamOptions extends Omit<StreamChanges, 'schemas'> {
+  /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
+  readonly replicas?: number | undefined;
+}
+
+const SETTINGS = {
+  maxEvents: 'any',
+  maxBytes: 'any',
+  maxAgeMs: 'any',
+  schemas: 'any',
+  deadLetters: 'boolean',
+  writer: 'any',
+} as const;
+const checkChanges = optionsCheck<StreamChanges>({ ...SETTINGS });
+
+const checkNewStream = optionsCheck<NewStreamOptions & CallOptions>({ ...SETTINGS, replicas: 'any', signal: 'signal' });
+
+export async function createStream(
+  context: ClientContext,
+  name: string,
+  options: NewStreamOptions & CallOptions,
+): Promise<StreamSummary> {
+  checkText(name, 'name');
+  checkStreamName(name, 'name');
+  checkNewStream(options, 'options', name);
+  const { replicas, signal, ...settings } = options;
+  const request = { stream: name, replicas: replicasOf(replicas), settings: settingsToProto(settings) };
+  const { stream } = await callWithRetry(context, STREAM, 'createStream', request, { signal });
+  if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
+  return stream;
+}
+
+const checkSetOptions = optionsCheck<SetStreamOptions>({ dryRun: 'boolean', signal: 'signal' });
+
+export async function setStream(
+  context: ClientContext,
+  changes: StreamChanges,
+  options: SetStreamOptions,
+  globOf: (pattern: string) => string,
+): Promise<StreamInfo | RetentionPreview> {
+  checkChanges(changes, 'changes');
+  const name: unknown = Reflect.get(changes, 'name');
+  if (typeof name === 'string' && name.toLowerCase() !== context.stream.toLowerCase())
+    throw invalidArgument(`changes.name: this client changes stream "${context.stream}"; use forStream() for another`);
+  const request = { stream: context.stream, settings: settingsToProto(changes) };
+  for (const entry of request.settings.schemas) {
+    entry.glob = globOf(entry.glob);
+    if (entry.schema !== '') warnOfSchema(entry.glob, JSON.parse(entry.schema));
+  }
+  const call = { signal: signalOf(options, checkSetOptions) };
+  if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
+  const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
+  return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
+}
+
+function warnOfSchema(glob: string, schema: unknown): void {
+  warnOfTemplate(glob, 'schemas');
+  const keyword = misspelledKeywordIn(schema);
+  if (keyword === undefined) return;
+  warnOnce(
+    'FLOTILLA_SCHEMA_KEYWORD',
+    `schemas[${JSON.stringify(glob)}]: the unknown keyword ${keyword.path} is ignored; ` +
+      `did you mean "${keyword.intended}"? If it is an annotation, prefix it with x-`,
+  );
+}
+
+export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {
+  return listPage(options, async (page, callOptions) => {
+    const { streams } = await callWithRetry(context, STREAM, 'listStreams', page, callOptions);
+    return streams;
+  });
+}
+
+export async function deleteStream(context: ClientContext, name: string, options: CallOptions): Promise<void> {
+  checkText(name, 'name');
+  checkStreamName(name, 'name');
+  await callWithRetry(context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
+}
+
+export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
+  if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
+  const {
+    name,
+    incarnation,
+    settings,
+    firstId,
+    lastId,
+    logTimeMs: _,
+    replicas,
+    snapshots,
+    ancestry,
+    ...counts
+  } = stream;
+  return {
+    name,
+    incarnation,
+    settings: {
+      maxEvents: limitFrom(settings?.maxEvents),
+      maxBytes: limitFrom(settings?.maxBytes),
+      maxAgeMs: limitFrom(settings?.maxAgeMs),
+      schemas: Object.fromEntries(
+        (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
+      ),
+      deadLetters: settings?.violationPolicy === ViolationPolicy.DEAD_LETTER,
+      writer: settings?.writer?.producer ?? null,
+    },
+    firstId: firstId || null,
+    lastId: lastId || null,
+    ...counts,
+    ...ancestorsIn(ancestry),
+    replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
+    ...(snapshots && { snapshots: { bytes: snapshots.bytes, maxBytes: limitFrom(snapshots.maxBytes) } }),
+  };
+}
+
+/** Validates a replica count. Throws INVALID_ARGUMENT if it is invalid. */
+export function replicasOf(replicas: number = LIMITS.streamReplicasDefault): number {
+  if (Number.isInteger(replicas) && replicas >= 1 && replicas <= LIMITS.streamReplicas) return replicas;
+  throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
+}
+
+/** The protocol value for no limit. A value of 0 leaves the setting unchanged. */
+const NO_LIMIT = -1;
+
+function limitFrom(value = NO_LIMIT): number | null {
+  return value === NO_LIMIT ? null : value;
+}
+
+function settingsToProto(changes: StreamChanges): proto.StreamSettings {
+  const { maxEvents, maxBytes, maxAgeMs, schemas = {}, deadLetters, writer } = changes;
+  checkOptions(schemas, {}, 'schemas');
+  if (writer !== undefined && writer !== null) checkText(writer, 'writer');
+  const of = (name: string, value: number | null | undefined): number => {
+    if (value === undefined || value === null) return value === null ? NO_LIMIT : 0;
+    if (Number.isSafeInteger(value) && value >= 1) return value;
+    throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${Number.MAX_SAFE_INTEGER}, or null`);
+  };
+  return {
+    maxEvents: of('maxEvents', maxEvents),
+    maxBytes: of('maxBytes', maxBytes),
+    maxAgeMs: of('maxAgeMs', maxAgeMs),
+    schemas: Object.entries(schemas).map(([glob, schema]) => ({ glob, schema: schemaText(glob, schema) })),
+    violationPolicy: policyOf(deadLetters),
+    writer: writer === undefined ? undefined : { producer: writer ?? '' },
+  };
+}
+
+function policyOf(deadLetters: boolean | undefined): proto.ViolationPolicy {
+  if (deadLetters === undefined) return ViolationPolicy.UNSPECIFIED;
+  return deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
+}
+
+function schemaText(glob: string, schema: EventSchema | null): string {
+  if (schema === null) return '';
+  const field = `schemas[${JSON.stringify(glob)}]`;
+  if (typeof schema !== 'boolean' && (typeof schema !== 'object' || Array.isArray(schema)))
+    throw invalidArgument(`${field}: must be an object, true or false, or null to remove the schema`);
+  try {
+    return Buffer.from(encodePayload(schema, 'application/json')).toString();
+  } catch (error) {
+    const tooDeep = isError(error) && isStackOverflow(error.cause) ? schemaNestingProblem(schema) : undefined;
+    throw tooDeep === undefined ? invalidPayload(field, error) : invalidArgument(`${field}: ${tooDeep}`);
+  }
+}

@@ -1,0 +1,61 @@
+import type { NewEvent } from '../../event/index.js';
+import type { Metadata } from '../options/metadata.js';
+import type { Event } from '../read/event.js';
+import type { AppendOptions } from './append-options.js';
+import type { EventInput } from './event-input.js';
+import type { Receipt } from './receipt.js';
+
+/** An append in the application's representation. */
+export interface FormAppend<In> {
+  readonly events: readonly In[];
+  readonly options: object | undefined;
+  /** The event to which the append responds. */
+  readonly parent?: { readonly id: string };
+  readonly send: (events: readonly EventInput[], options: AppendOptions | undefined) => Promise<Receipt>;
+}
+
+/** Converts between plain events and an application's representation. */
+export interface EventForm<Out, In> {
+  /** Throws UNEXPECTED_EVENT if the event cannot be converted. Its message names `stream` in the remedy. */
+  decode(event: Event, stream?: string): Out;
+  /** Throws INVALID_ARGUMENT naming the invalid event and the problem. */
+  encode(inputs: readonly In[]): readonly EventInput[];
+  /**
+   * False if the event must wait for a newer deployment of the application. If this method is absent, no event waits.
+   */
+  knows?(event: Event): boolean;
+  /** False if no definition matches the namespace. Without this method, every event is defined. */
+  defines?(event: Event): boolean;
+  /** Converts the templates and tag values in the options of a filter or a condition. */
+  plainTerms?<Options>(options: Options): Options;
+  /** Changes when a definition is added or removed, or gets another version or upcast. */
+  readonly signature?: string;
+  /** @internal The default metadata of the view that the form belongs to. */
+  readonly defaults?: Metadata | undefined;
+  /** @internal Converts and sends an append. */
+  append?(call: FormAppend<In>): Promise<Receipt>;
+  /** @internal Lets a snapshot detect that events are now read differently. */
+  readonly sampler?: {
+    templateAt(namespace: string): string | undefined;
+    /** A checksum of the converted data, or undefined if it is invalid. */
+    checksumOf(event: NewEvent): number | undefined;
+  };
+}
+
+export type TermForm = Pick<EventForm<unknown, never>, 'plainTerms'>;
+
+/** Checks that stored events have the derived tags by which something selects. Most uses make no request. */
+export interface TagCheck {
+  /** Settles like `call`. */
+  warnDuring<Result>(call: Promise<Result>): Promise<Result>;
+  /**
+   * For a command. Warns, or rejects with MIGRATION_NEEDED or the error of a check that could have refused. Returns
+   * undefined if there is nothing to wait for.
+   */
+  requireComplete(signal: AbortSignal | undefined): Promise<void> | undefined;
+}
+
+export const UNTYPED_FORM: EventForm<Event, EventInput> = {
+  decode: (event) => event,
+  encode: (inputs) => inputs,
+};

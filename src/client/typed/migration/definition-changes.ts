@@ -1,0 +1,67 @@
+import { globOfTemplate } from '../../../event/index.js';
+import type { proto } from '../../../wire/index.js';
+import type { EventKind } from '../event-kind.js';
+import { derivationsOf, hashOf, schemaHashOf } from './fingerprints.js';
+import type { MigrationChange } from './migration-report.js';
+
+/** The parts of a definition that do not depend on stored events. */
+export type Description = Omit<proto.Definition, 'tags' | 'checkedThrough' | 'sampleIds' | 'invalidIds'>;
+
+export function describe(kind: EventKind): Description {
+  const { template, versions, orderKey = '', type = '' } = kind;
+  const fields = {
+    template: template.text,
+    version: versions.current,
+    compatibleSince: versions.compatibleSince,
+    type,
+    orderBy: typeof orderKey === 'string' ? orderKey : orderKey.tag,
+    schemaHash: schemaHashOf(kind.schema),
+  };
+  return { fingerprints: [hashOf([fields, kind.hasTags, ...derivationsOf(kind)])], ...fields };
+}
+
+/** How a definition relates to the recorded one. `earlier` belongs to a release that has been superseded. */
+export type Standing = 'new' | 'current' | 'earlier';
+
+export function standingOf({ version, fingerprints }: Description, recorded: Description | undefined): Standing {
+  if (recorded === undefined) return 'new';
+  const age = recorded.fingerprints.indexOf(fingerprints[0] ?? '');
+  if (age > 0 || version < recorded.version) return 'earlier';
+  return age === 0 ? 'current' : 'new';
+}
+
+export function changesBetween(before: Description | undefined, after: Description): MigrationChange[] {
+  const { template } = after;
+  if (before === undefined) return [{ code: 'DEFINITION_ADDED', template, message: `${template}: new definition` }];
+  const changes: MigrationChange[] = [];
+  const compare = (code: MigrationChange['code'], what: string, textOf: (each: Description) => string): void => {
+    const [from, to] = [textOf(before), textOf(after)];
+    if (from !== to) changes.push({ code, template, message: `${template}: ${what} changes from ${from} to ${to}` });
+  };
+  compare('TEMPLATE_CHANGED', 'the template', (each) => each.template);
+  compare('VERSION_CHANGED', 'the version', ({ version, compatibleSince }) =>
+    compatibleSince < version ? `${version} (compatible since ${compatibleSince})` : String(version),
+  );
+  compare('TYPE_CHANGED', 'the type of new events', ({ type }) => (type === '' ? 'none' : `"${type}"`));
+  if (globOfTemplate(before.orderBy) !== globOfTemplate(after.orderBy))
+    compare('ORDER_CHANGED', 'orderBy', ({ orderBy }) =>
+      orderBy.endsWith(':') ? `the tag "${orderBy.slice(0, -1)}"` : orderBy || 'the namespace',
+    );
+  if (before.version === after.version && before.schemaHash !== after.schemaHash)
+    changes.push({
+      code: 'SCHEMA_CHANGED',
+      template,
+      message: `${template}: the schema of version ${after.version} changes`,
+    });
+  return changes;
+}
+
+/** `absent` are the recorded templates that the release lacks. Another service may own them, so this only hints. */
+export function withRenameHint(change: MigrationChange, absent: readonly string[]): MigrationChange {
+  if (change.code !== 'DEFINITION_ADDED') return change;
+  const parentOf = (template: string): string => globOfTemplate(template).replace(/[^/]*$/, '');
+  const siblings = absent.filter((each) => parentOf(each) === parentOf(change.template));
+  if (siblings.length === 0) return change;
+  const hint = `if it replaces ${siblings.join(' or ')}, keep that defined too, or reads and rules miss its events`;
+  return { ...change, message: `${change.message}; ${hint}` };
+}

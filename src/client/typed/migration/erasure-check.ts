@@ -1,0 +1,187 @@
+import { FlotillaError, finish, LIMITS } from '../../../base/index.js';
+import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index.js';
+import { compileErasureSelector } from '../../../wire/index.js';
+import type { ErasureSelector, MissedEvents } from '../../admin/erasure.js';
+import { definitionsByGlob } from '../../admin/recorded-definitions.js';
+import type { ClientContext } from '../../connection/retry-state.js';
+import { warnOnce } from '../../options/warnings.js';
+import { type Event, plainEvent } from '../../read/event.js';
+import { filterOf } from '../../read/filter-options.js';
+import type { EventCatalog } from '../event-catalog.js';
+import type { EventKind } from '../event-kind.js';
+import { tracedParameter } from '../tag-trace.js';
+import { tagOf } from '../tag-values.js';
+import { expiredOriginals } from './expired-originals.js';
+import { migratedThrough } from './migrated-through.js';
+import { derive, eventsAfter, forEachKind, nameOfTag, underivableTag } from './stored-events.js';
+import { tagSelections } from './tag-selection.js';
+
+/** A range of ids in which an earlier erasure found that no event of a kind lacks a tag. */
+interface Verified {
+  readonly incarnation: string;
+  readonly after: string;
+  readonly through: string;
+}
+
+interface Search {
+  readonly after: string;
+  readonly names: ReadonlySet<string>;
+  /** Collects the selected events that fail their definition. */
+  readonly invalidIds: string[];
+  readonly signal: AbortSignal | undefined;
+}
+
+export type VerifiedRanges = WeakMap<EventKind, Verified>;
+
+/**
+ * Rejects with MIGRATION_NEEDED if a valid selector misses an event only because it lacks a derived tag. A sample is
+ * not enough for an erasure, so this reads every event that no migration has covered. Returns the selected events that
+ * a migration cannot tag.
+ */
+export async function requireErasable(
+  context: ClientContext,
+  catalog: EventCatalog,
+  selector: ErasureSelector,
+  verified: VerifiedRanges,
+  signal: AbortSignal | undefined,
+): Promise<MissedEvents> {
+  const invalidIds: string[] = [];
+  const selections = tagSelections(catalog.kinds, selector);
+  const kinds = [...new Set(selections.flatMap((each) => each.kinds))];
+  const names = new Set(selections.flatMap(({ tags }) => tags.map(nameOfTag)).filter((name) => name !== ''));
+  if (kinds.length === 0 || names.size === 0) return { invalidIds, expiredIds: [] };
+  try {
+    const definitions = await definitionsByGlob(context, signal);
+    await forEachKind(kinds, async (kind) => {
+      const recorded = definitions.get(kind.template.glob);
+      const positions: string[] = [];
+      for (const name of names) {
+        const isDerived = kind.mayDerive(name) || recorded?.tags.some((tag) => tag.name === name && !tag.removed);
+        const through = isDerived ? migratedThrough(context, kind, name, recorded, signal) : recorded?.checkedThrough;
+        positions.push((await through) ?? '');
+      }
+      // Check from the start if a migration accepted invalid events, because it added no tags to them.
+      const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');
+      await requireNoneMissed(context, kind, selector, verified, { after, names, invalidIds, signal });
+    });
+    return { invalidIds, expiredIds: await missedOriginals(context, kinds, selector, { names, invalidIds, signal }) };
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== 'PERMISSION_DENIED') throw error;
+    warnOnce(
+      'FLOTILLA_MISSING_TAGS',
+      'an erasure selects by a derived tag, but the caller may not read, so it cannot check that all stored events ' +
+        'have the tag; grant read, or run migrate() before erasing',
+    );
+  }
+  return { invalidIds, expiredIds: [] };
+}
+
+/** Returns the ids of the expired events that have copies, and that only their derived tags select. */
+async function missedOriginals(
+  context: ClientContext,
+  kinds: readonly EventKind[],
+  selector: ErasureSelector,
+  { names, invalidIds, signal }: Omit<Search, 'after'>,
+): Promise<string[]> {
+  const { ids, filter, testsOrigin } = compileErasureSelector({
+    ids: [selector.ids ?? []].flat(),
+    filter: filterOf(selector),
+  });
+  const selectedIds = ids && new Set(ids.map(formatEventId));
+  const { namespaces, condition } = filter;
+  const missed = new Set<string>();
+  for await (const { kind, original, isExact } of expiredOriginals(context, kinds, signal)) {
+    const event = plainEvent(original);
+    const matchesWith = (added: readonly string[]): boolean =>
+      condition === undefined || finish(condition({ ...original, tags: canonicalTags([...event.tags, ...added]) }));
+    if (selectedIds?.has(event.id) === false || (testsOrigin && !isExact)) continue;
+    if (!namespaces.matches(event.namespace) || matchesWith([])) continue;
+    const derived = derive(kind, event);
+    if (derived.kind === 'newer') continue;
+    const { tags, isGuess } =
+      derived.kind === 'valid' ? { tags: derived.missing, isGuess: false } : rawTagsOf(kind, event, names);
+    if (!matchesWith(tags)) warnIfUnderivable(context, kind, event, names);
+    else if (isGuess) throw refusal(kind, event, 'correct the definition, which fails on their copies');
+    else if (missed.add(event.id).size + invalidIds.length > LIMITS.erasureIds)
+      throw refusal(kind, event, `more than ${LIMITS.erasureIds} remain only as copies, so narrow the selector`);
+  }
+  return [...missed];
+}
+
+/** The tags of an event that fails its definition. They are a guess if the `tags` function fails too. */
+function rawTagsOf(kind: EventKind, event: Event, names: ReadonlySet<string>): { tags: string[]; isGuess: boolean } {
+  const tagsFrom = (valuesOf: (name: string) => unknown): string[] =>
+    [...names]
+      .filter((name) => !event.tags.some((tag) => nameOfTag(tag) === name))
+      .flatMap((name) =>
+        [valuesOf(name)]
+          .flat()
+          .filter((value) => typeof value === 'string' || typeof value === 'number')
+          .map((value) => tagOf(name, String(value))),
+      );
+  try {
+    const values = kind.unvalidatedTagValuesOf(event);
+    return { tags: tagsFrom((name) => values[name]), isGuess: false };
+  } catch {
+    const params = kind.match(event.namespace);
+    return { tags: tagsFrom((name) => kind.tags && params?.[tracedParameter(kind.tags, name) ?? '']), isGuess: true };
+  }
+}
+
+/** Such an event may be anyone's, so a refusal would block every erasure. */
+function warnIfUnderivable(context: ClientContext, kind: EventKind, event: Event, names: ReadonlySet<string>): void {
+  for (const name of names) {
+    const problem = underivableTag(kind, event, name, context.stream);
+    if (problem === undefined) continue;
+    const key = `erasure ${context.incarnation.first} ${kind.template.glob} ${name}`;
+    warnOnce('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}`, key);
+  }
+}
+
+async function requireNoneMissed(
+  context: ClientContext,
+  kind: EventKind,
+  selector: ErasureSelector,
+  verified: VerifiedRanges,
+  { after, names, invalidIds, signal }: Search,
+): Promise<void> {
+  const earlier = verified.get(kind);
+  const resumes = earlier?.incarnation === context.incarnation.first && earlier.after === after;
+  const { ids, filter } = compileErasureSelector({ ids: [selector.ids ?? []].flat(), filter: filterOf(selector) });
+  const counters = ids && new Set<number>(ids.map(({ counter }) => counter));
+  const isMissed = ({ counter, namespace, type, tags }: Event, missing: readonly string[]): boolean =>
+    counters?.has(counter) !== false &&
+    kind.match(namespace) !== undefined &&
+    !matchesQuery(filter, { namespace, type, tags }) &&
+    matchesQuery(filter, { namespace, type, tags: canonicalTags([...tags, ...missing]) });
+  const { where } = selector;
+  // A read with `where` proves nothing about the other events.
+  let isComplete = where === undefined;
+  let through = resumes ? earlier.through : after;
+  const options = { glob: kind.template.glob, where, consistency: 'confirmed', signal } as const;
+  for await (const events of eventsAfter(context, through, options)) {
+    for (const event of events) {
+      const derived = derive(kind, event);
+      if (derived.kind === 'newer' || (derived.kind === 'valid' && derived.missing.length === 0)) continue;
+      isComplete = false;
+      if (derived.kind === 'valid') {
+        if (isMissed(event, derived.missing)) throw refusal(kind, event, 'run migrate() first');
+        continue;
+      }
+      const { tags, isGuess } = rawTagsOf(kind, event, names);
+      if (!isMissed(event, tags)) warnIfUnderivable(context, kind, event, names);
+      else if (isGuess || invalidIds.push(event.id) > LIMITS.erasureIds)
+        throw refusal(kind, event, 'correct the definition, which fails on them, and run migrate()');
+    }
+    through = events.at(-1)?.id ?? through;
+    if (isComplete) verified.set(kind, { incarnation: context.incarnation.first, after, through });
+  }
+}
+
+function refusal(kind: EventKind, { id }: Event, remedy: string): FlotillaError {
+  return new FlotillaError(
+    'MIGRATION_NEEDED',
+    `the erasure would miss stored ${kind.template.text} events, such as ${id}, which lack a tag that ` +
+      `their definition derives; ${remedy}, or erase them by id. Nothing was erased`,
+  );
+}

@@ -1,0 +1,255 @@
+import { LIMITS } from '../../../base/index.js';
+import type { proto } from '../../../wire/index.js';
+import { erasureAdvice } from '../../options/wrong-event.js';
+import type { Event } from '../../read/event.js';
+import type { EventKind } from '../event-kind.js';
+import { versionOf } from '../versions.js';
+import { changesBetween, type Description, describe, type Standing, standingOf } from './definition-changes.js';
+import { derivationsOf, hashOf, hasNewUpcast, shapeOf } from './fingerprints.js';
+import type { MigrationChange, MigrationProblem } from './migration-report.js';
+import { type Derived, derive, missingTags, nameOfTag } from './stored-events.js';
+
+interface TagSurvey {
+  readonly recorded: proto.DefinitionTag | undefined;
+  readonly derivation: string;
+  /** The tag's values have changed, so its recorded progress is void. */
+  isStale: boolean;
+  /** The number of scanned events that lack it. */
+  events: number;
+  /** The last of those events. */
+  last: string;
+}
+
+type Failure = Extract<Derived, { cause: string }>;
+
+const REMEDIES = {
+  INVALID_EVENTS: ['the definition cannot read', 'relax the schema, or raise version and add an upcast'],
+  INVALID_TAGS: ['tags cannot be derived for', 'correct the tags function'],
+} as const;
+
+/** Failures are counted by id, because a sample and a scan can meet the same event. */
+const COUNTED_FAILURES = 10_000;
+/** The number of oldest events that are kept as samples even if they look alike. */
+const PLAIN_SAMPLES = 4;
+/** The number of samples that are chosen by their tags. The rest are chosen by their data. */
+const TAG_SAMPLES = LIMITS.definitionSamples / 2;
+
+/** Collects what a migration learns about one definition from the stored events. */
+export class KindSurvey {
+  readonly kind: EventKind;
+  readonly recorded: proto.Definition | undefined;
+  readonly description: Description;
+  readonly standing: Standing;
+  /** The number of scanned events that lack some tag. */
+  untagged = 0;
+  private readonly validatesAll: boolean;
+  private readonly tags = new Map<string, TagSurvey>();
+  private readonly failures = new Map<
+    Failure['kind'],
+    { readonly id: string; readonly cause: string; readonly ids: Set<string> }
+  >();
+  private readonly shapes = new Set<string>();
+  private readonly sampleIds = new Set<string>();
+  /** Events that revealed a tag name. A release completes only the tags that it has been seen to derive. */
+  private readonly revealingIds: string[] = [];
+  private readonly tagShapes = new Set<string>();
+  /** Events with a new shape of tag value. The scan collects them too, so that a later release meets the rare ones. */
+  private readonly tagSampleIds: string[] = [];
+  private readonly invalidIds = new Set<string>();
+  private newestId = '';
+  private hasNewerEvents = false;
+  private isUnstable = false;
+
+  constructor(kind: EventKind, recorded: proto.Definition | undefined, validatesAll: boolean) {
+    this.kind = kind;
+    this.recorded = recorded;
+    this.validatesAll = validatesAll;
+    this.description = describe(kind);
+    this.standing = standingOf(this.description, recorded);
+    for (const name of derivationsOf(kind).keys()) this.tagNamed(name);
+  }
+
+  /** The id after which every event must be read, or undefined if a sample is enough. */
+  get scanAfter(): string | undefined {
+    if (this.validatesAll) return '';
+    if (!this.kind.hasTags) return undefined;
+    if (this.mayForgetInvalid || this.upcastsTags) return '';
+    const [earliest] = [...this.tags.values()].map(completeThrough).sort();
+    return earliest ?? (this.standing === 'new' ? '' : this.recorded?.checkedThrough);
+  }
+
+  /**
+   * A full list of invalid events may stand for more. Once some of those listed are gone or valid, the others must be
+   * found again, because an erasure takes an empty list as proof that every event has its tags.
+   */
+  private get mayForgetInvalid(): boolean {
+    const isFull = this.recorded?.invalidIds.length === LIMITS.definitionSamples;
+    return isFull && this.invalidIds.size < LIMITS.definitionSamples;
+  }
+
+  private get upcastsTags(): boolean {
+    const { kind, recorded } = this;
+    return recorded !== undefined && [...this.tags.keys()].some((name) => hasNewUpcast(kind, name, recorded.version));
+  }
+
+  get hasFailures(): boolean {
+    return this.failures.size > 0;
+  }
+
+  sample(event: Event): void {
+    const derived = this.inspect(event);
+    if (derived.kind !== 'valid') return;
+    if (derived.missing.length > 0 && derived.missing.join() !== missingTags(this.kind, event).join()) {
+      this.isUnstable = true;
+      this.fail(event, { kind: 'INVALID_TAGS', cause: 'each call derives different tags' });
+    }
+    const { id } = event;
+    if (id > this.newestId) this.newestId = id;
+    if (this.sampleIds.size === LIMITS.definitionSamples - 1) return;
+    const shape = hashOf([versionOf(event.metadata), derived.names, shapeOf(derived.data)]);
+    if (!this.shapes.has(shape) || this.sampleIds.size < PLAIN_SAMPLES) this.sampleIds.add(id);
+    this.shapes.add(shape);
+  }
+
+  beginScan(): void {
+    this.untagged = 0;
+    for (const tag of this.tags.values()) tag.events = 0;
+  }
+
+  scan(event: Event): void {
+    const derived = this.inspect(event);
+    if (derived.kind !== 'valid' || derived.missing.length === 0 || this.isUnstable) return;
+    this.untagged++;
+    for (const name of new Set(derived.missing.map(nameOfTag))) {
+      const tag = this.tags.get(name);
+      if (tag === undefined) continue;
+      tag.events++;
+      tag.last = event.id;
+    }
+  }
+
+  tagsToAdd(event: Event): readonly string[] {
+    const derived = this.derive(event);
+    return derived.kind === 'valid' ? derived.missing : [];
+  }
+
+  changes(): MigrationChange[] {
+    const { template } = this.description;
+    const isNew = this.standing === 'new';
+    const changes = isNew ? changesBetween(this.recorded, this.description) : [];
+    for (const [tag, { recorded, events }] of this.tags) {
+      const isAdded = recorded === undefined || (isNew && recorded.removed);
+      // Report a tag name that no event lacks only if the definition has changed.
+      if (events === 0 && !(isAdded && isNew && this.recorded !== undefined)) continue;
+      const isOrderKey = events > 0 && this.description.orderBy === `${tag}:`;
+      const message =
+        `${template}: the ${isAdded ? 'new ' : ''}tag "${tag}" is added to ${counted(events)}` +
+        (isOrderKey ? ', but consumer groups order only new events by it' : '');
+      changes.push({ code: isAdded ? 'TAG_ADDED' : 'TAG_MISSING', template, tag, events, message });
+    }
+    for (const { name: tag, removed } of this.recorded?.tags ?? []) {
+      if (!isNew || removed || this.tags.has(tag)) continue;
+      const message = `${template}: the tag "${tag}" is no longer derived; stored events keep it`;
+      changes.push({ code: 'TAG_REMOVED', template, tag, message });
+    }
+    return changes;
+  }
+
+  problems(stream: string): MigrationProblem[] {
+    const { template } = this.description;
+    return [...this.failures].map(([code, { id, cause, ids }]) => {
+      const [what, remedy] = REMEDIES[code];
+      const erase = erasureAdvice(id, stream);
+      // A fingerprint omits the code of functions, so even the recorded definition may be at fault.
+      const advice =
+        this.standing === 'current' && !this.isUnstable
+          ? `the definition is the recorded one, so ${erase}, or keep it with one call of ` +
+            `migrate({ accept: ['${code}'] }), which the stream remembers; if a function in it has changed, ${remedy}`
+          : `${remedy}${this.isUnstable ? '' : `; or, ${erase}`}`;
+      const message = `${template}: ${what} at least ${counted(ids.size)}, such as ${id} (${cause}); ${advice}`;
+      return { code, template, events: ids.size, message };
+    });
+  }
+
+  /** The definition to record once the events up to `taggedThrough` have their tags. */
+  toRecord(endId: string, taggedThrough: string): proto.Definition {
+    const through = this.untagged === 0 ? endId : taggedThrough;
+    const tags = [...this.tags].map(([name, tag]) => {
+      const { recorded, derivation, isStale } = tag;
+      const before = completeThrough(tag);
+      return {
+        name,
+        // Do not advance past events of a newer version, because only a newer release can check their tags.
+        completeThrough: this.hasNewerEvents || this.isUnstable || through < before ? before : through,
+        pending: through < endId && (recorded?.pending ?? this.recorded !== undefined),
+        removed: false,
+        addedThrough: tag.last,
+        derivation,
+        revision: (recorded?.revision ?? 0) + Number(isStale),
+      };
+    });
+    const ranked = [...this.revealingIds, this.newestId, ...this.tagSampleIds, ...this.sampleIds];
+    const wanted = [...new Set(ranked)].filter((id) => id !== '');
+    const sampleIds = wanted.slice(0, LIMITS.definitionSamples).sort();
+    return { ...this.description, tags, checkedThrough: endId, sampleIds, invalidIds: [...this.invalidIds].sort() };
+  }
+
+  private derive(event: Event): Derived {
+    const derived = derive(this.kind, event);
+    if (derived.kind !== 'valid' || derived.missing.length + event.tags.length <= LIMITS.tags) return derived;
+    return { kind: 'INVALID_TAGS', cause: `it would have more than ${LIMITS.tags} tags` };
+  }
+
+  private inspect(event: Event): Derived {
+    const derived = this.derive(event);
+    if (derived.kind === 'newer') this.hasNewerEvents = true;
+    else if (derived.kind !== 'valid') this.fail(event, derived);
+    else {
+      const known = this.tags.size;
+      for (const name of derived.names) this.tagNamed(name);
+      if (this.tags.size > known) this.revealingIds.push(event.id);
+      this.sampleByTags(event, derived);
+      for (const each of derived.missing) {
+        const tag = this.tags.get(nameOfTag(each));
+        if (tag !== undefined && completeThrough(tag) !== '' && event.id <= completeThrough(tag)) tag.isStale = true;
+      }
+    }
+    return derived;
+  }
+
+  private sampleByTags({ id }: Event, { names, values }: Extract<Derived, { kind: 'valid' }>): void {
+    const { tagShapes, tagSampleIds } = this;
+    if (tagSampleIds.length === TAG_SAMPLES) return;
+    const known = tagShapes.size;
+    tagShapes.add(names.join());
+    for (const name of names) tagShapes.add(`${name}:${shapeOf(values[name])}`);
+    if (tagShapes.size > known) tagSampleIds.push(id);
+  }
+
+  private fail({ id }: Event, { kind, cause }: Failure): void {
+    if (this.invalidIds.size < LIMITS.definitionSamples) this.invalidIds.add(id);
+    const { checkedThrough = '', sampleIds = [] } = this.recorded ?? {};
+    // An earlier migration has accepted this definition. If an event that was valid then fails, a function has changed.
+    const isSettled = this.standing === 'current' && id <= checkedThrough && !sampleIds.includes(id);
+    if (isSettled && !this.validatesAll && (!this.hasFailures || this.recorded?.invalidIds.includes(id))) return;
+    const failure = this.failures.get(kind) ?? { id, cause, ids: new Set() };
+    if (failure.ids.size < COUNTED_FAILURES) failure.ids.add(id);
+    this.failures.set(kind, failure);
+  }
+
+  private tagNamed(name: string): void {
+    if (this.tags.has(name) || this.tags.size === LIMITS.definitionTags || !/^[^:]+$/.test(name)) return;
+    const recorded = this.recorded?.tags.find((tag) => tag.name === name);
+    const derivation = derivationsOf(this.kind).get(name) ?? '';
+    const isStale = recorded !== undefined && recorded.derivation !== derivation;
+    this.tags.set(name, { recorded, derivation, isStale, events: 0, last: '' });
+  }
+}
+
+function completeThrough({ recorded, isStale }: TagSurvey): string {
+  return isStale ? '' : (recorded?.completeThrough ?? '');
+}
+
+function counted(events: number): string {
+  return `${events} stored ${events === 1 ? 'event' : 'events'}`;
+}

@@ -1,0 +1,28 @@
+import { LIMITS } from '../../../base/index.js';
+import type { proto } from '../../../wire/index.js';
+import type { ClientContext } from '../../connection/retry-state.js';
+import type { EventKind } from '../event-kind.js';
+import { derivationsOf, hasNewUpcast } from './fingerprints.js';
+import { lacksTag, sampleAfter } from './stored-events.js';
+
+/** The id up to which a migration has added a tag, or empty if this program derives it in another way. */
+export function recordedThrough(kind: EventKind, name: string, recorded: proto.Definition | undefined): string {
+  if (recorded === undefined || hasNewUpcast(kind, name, recorded.version)) return '';
+  const tag = recorded.tags.find((each) => each.name === name);
+  return tag?.derivation === (derivationsOf(kind).get(name) ?? '') ? tag.completeThrough : '';
+}
+
+/** Like {@link recordedThrough}, but also reads a few events, because the schema or another branch may have changed. */
+export async function migratedThrough(
+  context: ClientContext,
+  kind: EventKind,
+  name: string,
+  recorded: proto.Definition | undefined,
+  signal?: AbortSignal,
+): Promise<string> {
+  const endAt = recordedThrough(kind, name, recorded);
+  if (endAt === '') return '';
+  for await (const event of sampleAfter(context, kind, '', { limit: LIMITS.definitionSamples, endAt, signal }))
+    if (lacksTag(kind, event, name)) return '';
+  return endAt;
+}

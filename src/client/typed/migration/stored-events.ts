@@ -1,0 +1,124 @@
+import { FlotillaError, LIMITS, messageOf } from '../../../base/index.js';
+import { resumableRead } from '../../connection/resumable-read.js';
+import type { ClientContext } from '../../connection/retry-state.js';
+import { erasureAdvice } from '../../options/wrong-event.js';
+import type { Event } from '../../read/event.js';
+import { EventRead } from '../../read/event-read.js';
+import type { ReadOptions } from '../../read/read-options.js';
+import { nameOf } from '../derived-tags.js';
+import type { EventKind } from '../event-kind.js';
+import { type TagValues, tagsOf } from '../tag-values.js';
+
+/** What a definition makes of a stored event. */
+export type Derived =
+  | {
+      readonly kind: 'valid';
+      readonly data: unknown;
+      readonly values: TagValues;
+      readonly names: string[];
+      readonly missing: string[];
+    }
+  | { readonly kind: 'newer' }
+  | { readonly kind: 'INVALID_EVENTS' | 'INVALID_TAGS'; readonly cause: string };
+
+export function derive(kind: EventKind, event: Event): Derived {
+  const { metadata, tags } = event;
+  if (kind.versions.isTooNew(metadata)) return { kind: 'newer' };
+  let step: 'INVALID_EVENTS' | 'INVALID_TAGS' = 'INVALID_EVENTS';
+  try {
+    const data = kind.dataIn(event, metadata);
+    step = 'INVALID_TAGS';
+    const values = kind.tags === undefined ? {} : kind.tags({ params: kind.match(event.namespace) ?? {}, data });
+    const missing = tagsOf(values, 'tags').filter((tag, at, all) => !tags.includes(tag) && all.indexOf(tag) === at);
+    return { kind: 'valid', data, values, names: Object.keys(values), missing };
+  } catch (error) {
+    return { kind: step, cause: messageOf(error) };
+  }
+}
+
+/** The derived tags that a stored event lacks. An event that the definition cannot read derives none. */
+export function missingTags(kind: EventKind, event: Event): readonly string[] {
+  const derived = derive(kind, event);
+  return derived.kind === 'valid' ? derived.missing : [];
+}
+
+export function lacksTag(kind: EventKind, event: Event, name: string): boolean {
+  return missingTags(kind, event).some((tag) => nameOfTag(tag) === name);
+}
+
+/** Describes an event that lacks a tag, if the definition fails on it and so cannot tell whether it should have one. */
+export function underivableTag(kind: EventKind, event: Event, name: string, stream: string): string | undefined {
+  if (event.tags.some((tag) => nameOfTag(tag) === name)) return undefined;
+  const derived = derive(kind, event);
+  if (!('cause' in derived) || !kind.mayDerive(name)) return undefined;
+  return (
+    `stored ${kind.template.text} events whose tag "${name}" cannot be derived, such as ${event.id} ` +
+    `(${derived.cause}); correct the definition and run migrate(), or, ${erasureAdvice(event.id, stream)}`
+  );
+}
+
+/** Empty if the tag has no name. */
+export function nameOfTag(tag: string): string {
+  return nameOf(tag) ?? '';
+}
+
+/** The id of the stream's last event, or empty. */
+export async function endIdOf(context: ClientContext, signal?: AbortSignal): Promise<string> {
+  const read = new EventRead(context, { backwards: true, limit: 1, consistency: 'confirmed', signal });
+  for await (const _ of resumableRead(context, () => read));
+  return read.endId;
+}
+
+/** Reads the retained events after an id, or all if it is empty. Events that retention removes need no tags. */
+export async function* eventsAfter(
+  context: ClientContext,
+  after: string,
+  options: ReadOptions,
+): AsyncGenerator<Event[], void, undefined> {
+  for (let startAfter = after || undefined; ; startAfter = undefined) {
+    let hasRead = false;
+    try {
+      for await (const events of resumableRead(context, () => new EventRead(context, { ...options, startAfter }))) {
+        hasRead = true;
+        yield events;
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED') throw error;
+      if (startAfter !== undefined || hasRead) continue;
+      if ((options.endAt ?? options.endBefore) === undefined) throw error;
+      return;
+    }
+  }
+}
+
+/** Reads up to `limit` of a kind's oldest events after an id, and then as many of its newest. */
+export async function* sampleAfter(
+  context: ClientContext,
+  kind: EventKind,
+  after: string,
+  options: ReadOptions & { readonly limit: number },
+): AsyncGenerator<Event, void, undefined> {
+  let from = after;
+  for (const backwards of [false, true]) {
+    let [count, bytes] = [0, 0];
+    for await (const events of eventsAfter(context, from, { glob: kind.template.glob, backwards, ...options })) {
+      for (const event of events) {
+        bytes += event.data.byteLength;
+        if (kind.match(event.namespace) !== undefined) yield event;
+      }
+      count += events.length;
+      from = events.at(-1)?.id ?? from;
+      if (bytes > LIMITS.sampleBytes) break;
+    }
+    if ((count < options.limit && bytes <= LIMITS.sampleBytes) || from === options.endAt) return;
+  }
+}
+
+const PARALLEL_KINDS = 4;
+
+/** Runs `task` for a few items at a time. */
+export async function forEachKind<Item>(items: readonly Item[], task: (item: Item) => Promise<void>): Promise<void> {
+  for (let at = 0; at < items.length; at += PARALLEL_KINDS)
+    await Promise.all(items.slice(at, at + PARALLEL_KINDS).map(task));
+}

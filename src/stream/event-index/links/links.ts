@@ -1,0 +1,49 @@
+import { ByteSink } from '../../../base/index.js';
+import { canonicalTags, type Event, withTags } from '../../../event/index.js';
+import { type LinkDirectory, passFor, visitLinks, writeLinkHeader } from '../../../machine/stream/index.js';
+
+/** All tags that have been added to each event, by its counter. A later link for an event replaces the earlier one. */
+export type Links = Map<number, readonly string[]>;
+
+/** Tags contain no control characters. */
+const SEPARATOR = '\n';
+
+/** Encodes the payload of the next link record. The links must ascend. */
+export function encodeLinks(links: Links, directory: LinkDirectory | undefined): Uint8Array {
+  const counters = [...links.keys()];
+  const [firstCounter = 0, lastCounter = 0] = [counters[0], counters.at(-1)];
+  const sink = new ByteSink();
+  const pass = passFor(directory, firstCounter);
+  writeLinkHeader(sink, { previous: directory?.index ?? 0, pass, firstCounter, lastCounter, events: links.size });
+  let last = 0;
+  for (const [counter, tags] of links) {
+    const text = tags.join(SEPARATOR);
+    sink.varint(counter - last);
+    if (!sink.shortAscii(text)) sink.prefixed(Buffer.from(text));
+    last = counter;
+  }
+  return sink.bytes;
+}
+
+/** Adds the wanted links of a payload to `links`, unless it already has their events. */
+export function decodeLinks(
+  payload: Uint8Array,
+  isWanted?: (counter: number) => boolean,
+  links: Links = new Map(),
+): Links {
+  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+  visitLinks(payload, (counter, start, end) => {
+    if (isWanted?.(counter) !== false && !links.has(counter))
+      links.set(counter, bytes.toString('utf8', start, end).split(SEPARATOR));
+  });
+  return links;
+}
+
+/** Modifies the event, which must be newly decoded. */
+export function withAdded<Fields extends Partial<Pick<Event, 'tags'>>>(
+  event: Fields,
+  added: readonly string[] | undefined,
+): Fields {
+  if (added === undefined) return event;
+  return withTags(event, event.tags === undefined ? added : canonicalTags([...event.tags, ...added]));
+}

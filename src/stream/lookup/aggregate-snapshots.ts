@@ -1,0 +1,112 @@
+import type { TimeSlices } from '../../async/index.js';
+import { type LogIndex, logIndex } from '../../base/index.js';
+import {
+  type AggregateSnapshot,
+  decodeAggregateSnapshot,
+  discardSnapshotsCommand,
+  EMPTY_LEDGER,
+  isPurgedSnapshot,
+  NO_BOUND,
+  SkippedSnapshot,
+  snapshotBudget,
+  snapshotBytes,
+  snapshotCommand,
+} from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
+import { UNSLICED } from '../base/ports.js';
+import { firstOf, retryIfOvertaken, type StreamOptions } from '../base/stream-group.js';
+import type { EventIndex } from '../event-index/index.js';
+
+export interface SnapshotSaveOptions {
+  /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */
+  readonly generation?: number | undefined;
+  /** Whether loads would use a stored snapshot. A snapshot that they would not trust is always replaced. */
+  readonly isTrusted?: (stored: AggregateSnapshot) => boolean;
+}
+
+export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['outcome'];
+
+/** The aggregate snapshots of a stream. They are only a cache, so a lookup never scans unindexed records. */
+export class AggregateSnapshots {
+  private readonly options: Pick<StreamOptions, 'group' | 'activeVersion'>;
+  private readonly index: EventIndex;
+
+  constructor(options: AggregateSnapshots['options'], index: EventIndex) {
+    this.options = options;
+    this.index = index;
+  }
+
+  /** Whether a snapshot can be saved now and would then be found. */
+  get isAvailable(): boolean {
+    return this.options.activeVersion.has(FEATURES.snapshots) && this.index.actionFor('optional') === 'serve';
+  }
+
+  /** A number that changes whenever the snapshots are discarded. It is 0 until cluster version 5 is active. */
+  get generation(): number {
+    const { group, activeVersion } = this.options;
+    // The stream's log can show that version 5 is active before this node's copy of the cluster state does.
+    const ledger = group.state.machine.snapshotLedger;
+    return ledger?.validFrom ?? (activeVersion.has(FEATURES.snapshotDiscarding) ? EMPTY_LEDGER.validFrom : 0);
+  }
+
+  /** The space that the snapshots take, and may take. Undefined before cluster version 5, which starts to track it. */
+  get usage(): { readonly bytes: number; readonly maxBytes: number } | undefined {
+    if (this.generation === 0) return undefined;
+    const { snapshotLedger, settings } = this.options.group.state.machine;
+    const budget = snapshotBudget(settings);
+    return { bytes: snapshotBytes(snapshotLedger), maxBytes: Number.isSafeInteger(budget) ? budget : NO_BOUND };
+  }
+
+  /**
+   * Returns the newest snapshot up to a committed record. Returns undefined if the snapshot was discarded or retention
+   * removed one of its events.
+   */
+  async find(
+    key: Uint8Array,
+    through: LogIndex,
+    slices: TimeSlices = UNSLICED,
+  ): Promise<AggregateSnapshot | undefined> {
+    const { group } = this.options;
+    // A read that includes events after a discard must also observe that discard.
+    await group.state.reached(through);
+    const snapshot = await retryIfOvertaken(group, async () => {
+      const found = await this.index.queryAvailable(through, (view) => {
+        const { index, firstCounter } = firstOf(group);
+        const from = Math.max(index + 1, this.generation);
+        return view.newestSnapshot(key, { from, to: through }, firstCounter);
+      });
+      if (typeof found !== 'number') return found;
+      await slices.reserve?.();
+      const [record] = await group.read(logIndex(found), logIndex(found), 1);
+      return record === undefined || isPurgedSnapshot(record.payload)
+        ? undefined
+        : decodeAggregateSnapshot(record.payload);
+    });
+    // Release 0.2.0 did not record who saved a snapshot, so that account may have been revoked.
+    return snapshot?.account === undefined && this.generation !== 0 ? undefined : snapshot;
+  }
+
+  /** Appends a snapshot on the leader. Until cluster version 5 is active, the account that saved it is not stored. */
+  async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SnapshotSaveOptions = {}): Promise<SaveOutcome> {
+    const { group, activeVersion } = this.options;
+    const stored = await this.find(snapshot.key, group.commitIndex);
+    if (stored !== undefined && isTrusted?.(stored) !== false) {
+      const lead = stored.lastId.counter - snapshot.lastId.counter;
+      if (lead > 0 || (lead === 0 && Buffer.compare(stored.state, snapshot.state) === 0)) return 'superseded';
+    }
+    const content = activeVersion.has(FEATURES.snapshotAccounts) ? snapshot : { ...snapshot, account: undefined };
+    try {
+      await group.execute(snapshotCommand(group.self, content, generation));
+      return 'saved';
+    } catch (error) {
+      if (error instanceof SkippedSnapshot) return error.outcome;
+      throw error;
+    }
+  }
+
+  /** Invalidates all snapshots, including pending saves from earlier loads. Must be called on the leader. */
+  async discard(): Promise<void> {
+    const { group } = this.options;
+    await group.execute(discardSnapshotsCommand(group.self));
+  }
+}

@@ -1,0 +1,111 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
+import type { EventId, NamespaceFilter } from '../../event/index.js';
+import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../wire/index.js';
+import type { CommittedLog } from '../base/ports.js';
+import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.js';
+import { type Descendant, DescendantSearch } from './descendant-search.js';
+
+/** The root and the limits of a search for descendants. */
+export interface Ancestor {
+  readonly id: EventId;
+  /** The log index of the record that contains the event. */
+  readonly index: LogIndex;
+  /** A depth of 1 finds only direct children. */
+  readonly maxDepth: number;
+  /** Events in other namespaces are excluded, along with their descendants. */
+  readonly within?: NamespaceFilter | undefined;
+}
+
+/**
+ * Yields the direct and indirect descendants of an event, in log order up to the committed record `through`. Throws
+ * POSITION_REMOVED if retention overtakes the search.
+ */
+export async function* descendantsOf(
+  { id, index: first, maxDepth, within }: Ancestor,
+  through: LogIndex,
+  index: EventIndex,
+  slices: TimeSlices,
+): AsyncGenerator<readonly Descendant[], void, undefined> {
+  const { log } = index;
+  const descent = new DescendantSearch(id, maxDepth, within);
+  for (let next = first; next <= through; ) {
+    const span = { from: next, to: through };
+    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, slices), slices);
+    // The index drops removed records silently, so fall back to the log, which reports them.
+    const isAnswered = indexed !== undefined && next > log.begin.index;
+    if (!isAnswered) descent.rollBack();
+    const last = isAnswered ? indexed : await addRead(descent, span, log, slices);
+    const { events, isWhole } = descent.take();
+    if (events.length > 0) yield events;
+    if (isWhole) next = advanced(next, logIndex(last + 1), 'tracing an event');
+    if (slices.isDue) await slices.next();
+  }
+}
+
+/** Adds the children in the part of the index that covers the start of a span, and returns the last record covered. */
+async function addIndexed(
+  descent: DescendantSearch,
+  span: Span,
+  { view, log }: { readonly view: IndexView; readonly log: CommittedLog },
+  slices: TimeSlices,
+): Promise<number | undefined> {
+  // An index query may run more than once, so discard the results of an earlier attempt.
+  descent.rollBack();
+  const children = view.childPostings(descent, span);
+  if (children === undefined) return undefined;
+  // The value of `additions` when each record was read. Reading a record finds the children of all parents that are
+  // known at that time.
+  const additionsWhenRead = new Map<number, number>();
+  for await (const { parent, posting } of children.postings) {
+    if (slices.isDue) await slices.next();
+    const { index, first, last, form } = posting;
+    if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(index) ?? -1))
+      continue;
+    if (form === FORMS.log) {
+      await addRead(descent, { from: index, to: index }, log, slices);
+      if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(index, descent.additions);
+      continue;
+    }
+    for (const { id, parentId, namespace, type, timestampMs } of (await view.copiesOf(posting)).map(eventOfRow))
+      if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
+  }
+  return children.through;
+}
+
+/** Adds the children in the first records of a span, and returns the last record that was read. */
+async function addRead(
+  descent: DescendantSearch,
+  { from, to }: Span,
+  log: CommittedLog,
+  slices: TimeSlices,
+): Promise<number> {
+  const records = await log.read(logIndex(from), logIndex(to), LIMITS.readChunkBytes);
+  await runSliced(slices, addingChildren(descent, records));
+  return present(records.at(-1), 'a log read returned no records').index;
+}
+
+/** The number of events to process between yields. */
+const EVENTS_AT_ONCE = 1024;
+
+function* addingChildren(descent: DescendantSearch, records: readonly LogRecord[]): Work<void> {
+  for (const record of records) {
+    const { kind, firstCounter, eventCount } = record;
+    if (kind !== 'events' || firstCounter + eventCount <= descent.begin || firstCounter >= descent.end) continue;
+    for (const batch of batchesOf(record)) {
+      yield;
+      const { baseCounter, actor, timestampMs, count } = batch.header;
+      const body = yield* openingStoredBatch(batch);
+      if (body.columns.parents === undefined) continue;
+      for (let position = 0; position < count; position++) {
+        if (position % EVENTS_AT_ONCE === 0) yield;
+        const parentId = body.parentOf(position);
+        if (parentId === undefined) continue;
+        const id = { counter: counter(baseCounter + position), actor };
+        if (!descent.wants(id, parentId)) continue;
+        const [namespace, type] = [body.namespaceOf(position), body.typeOf(position)];
+        descent.add({ id, parentId, namespace, type, timestampMs });
+      }
+    }
+  }
+}

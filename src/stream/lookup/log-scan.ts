@@ -1,0 +1,71 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { type LogIndex, logIndex } from '../../base/index.js';
+import type { Event } from '../../event/index.js';
+import type { Ancestry, CounterRange } from '../../machine/stream/index.js';
+import type { LogMatches } from '../base/ports.js';
+import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../base/stream-group.js';
+import { type EventIndex, Search } from '../event-index/index.js';
+import type { GroupFilter } from './due-copies.js';
+import { selected } from './selected.js';
+
+export interface ScannedLog {
+  readonly group: StreamGroup;
+  readonly index: EventIndex;
+  readonly slices: TimeSlices;
+  /** @internal Consumer groups leave this out, because their events and ordering keys must not change. */
+  readonly withAddedTags?: boolean;
+  /** @internal See `SearchOptions.limit`. */
+  readonly limit?: number;
+}
+
+export interface ScanStep {
+  readonly events: readonly Event[];
+  /** The scan has returned every match up to this counter. */
+  readonly through: number;
+}
+
+/** Yields the retained events in a range of counters that match a filter, one read at a time. */
+export async function* scanLog(
+  { group, index, slices, withAddedTags, limit }: ScannedLog,
+  filter: GroupFilter,
+  [first, last]: CounterRange,
+): AsyncGenerator<ScanStep, void, undefined> {
+  const matching = new Search(index, filter, {
+    slices,
+    afterCounter: first - 1,
+    withAddedTags,
+    ...(limit && { limit }),
+  });
+  const { appliedIndex, ancestry } = group.state.machine;
+  const end = logIndex(
+    Math.min((await group.indexOfCounter(ancestry.lastThrough(last))) ?? appliedIndex, appliedIndex),
+  );
+  let next: LogIndex | undefined;
+  let through = first - 1;
+  while (through < last) {
+    const begin = firstOf(group);
+    const from = Math.max(first, begin.firstCounter);
+    if (from > last) break;
+    next ??= (await indexKeptFrom(group, from)) ?? logIndex(end + 1);
+    next = logIndex(Math.max(next, begin.index + 1));
+    if (next > end) break;
+    let found: LogMatches;
+    try {
+      found = await matching.next(next, end);
+    } catch (error) {
+      if (!isOvertaken(error, group, begin.firstCounter)) throw error;
+      continue;
+    }
+    const events = await runSliced(slices, selected(found, filter, from - 1));
+    through = found.through >= end ? last : Math.max(through, lastCounterOf(found, ancestry));
+    yield { events: events.filter(({ id }) => id.counter <= last), through };
+    next = logIndex(found.through + 1);
+  }
+  if (through < last) yield { events: [], through: last };
+}
+
+export function lastCounterOf(found: LogMatches, ancestry: Ancestry): number {
+  if (found.kind === 'events') return found.events.at(-1)?.id.counter ?? 0;
+  const record = found.records.at(-1);
+  return record === undefined ? 0 : ancestry.lastThrough(record.firstCounter + record.eventCount - 1);
+}

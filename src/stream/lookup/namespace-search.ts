@@ -1,0 +1,73 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { LIMITS, logIndex, type Work } from '../../base/index.js';
+import type { NamespaceFilter } from '../../event/index.js';
+import { batchesOf, openingStoredBatch } from '../../wire/index.js';
+import type { LogMatches } from '../base/ports.js';
+import { type EventIndex, Search, type Span } from '../event-index/index.js';
+
+/** Finding an event costs about as much as skipping this many names in the index. */
+const NAMES_PER_EVENT = 4;
+/** Reading this much of the log costs about as much as skipping one name. */
+const BYTES_PER_NAME = 1024;
+const NAME_OVERHEAD_BYTES = 128;
+
+/** The filter that matches exactly these names. */
+export function onlyNames(names: ReadonlySet<string>): NamespaceFilter {
+  return { prefixes: [''], names: [...names], matches: (name) => names.has(name) };
+}
+
+/**
+ * Finds the namespaces of a filter through its events, for a listing that skips most names. The listing cannot know
+ * which way is shorter, so it lets this search spend as much as it has spent on skipped names.
+ */
+export class NamespaceSearch {
+  private readonly search: Search;
+  private readonly namespaces: NamespaceFilter;
+  private readonly slices: TimeSlices;
+  private readonly names = new Set<string>();
+  private rest: Span;
+  private bytes = 0;
+  /** In skipped names. */
+  private spent = 0;
+
+  constructor(index: EventIndex, namespaces: NamespaceFilter, span: Span, slices: TimeSlices) {
+    const limit = LIMITS.skippedNamespaces / NAMES_PER_EVENT;
+    this.search = new Search(index, { namespaces }, { backwards: true, limit, slices });
+    this.namespaces = namespaces;
+    this.rest = span;
+    this.slices = slices;
+  }
+
+  /** Returns all matching names, unless they exceed the memory limit or cost more than `budget` in total. */
+  async within(budget: number): Promise<NamespaceFilter | undefined> {
+    while (this.rest.from <= this.rest.to) {
+      if (this.spent >= budget || this.bytes > LIMITS.talliedNamespaceBytes) return undefined;
+      const { from, to } = this.rest;
+      const found = await this.search.next(logIndex(from), logIndex(to));
+      await runSliced(this.slices, this.collecting(found));
+      this.rest = { from, to: found.through - 1 };
+    }
+    return onlyNames(this.names);
+  }
+
+  private *collecting(found: LogMatches): Work<void> {
+    if (found.kind === 'events') return yield* this.adding(found.events.map(({ namespace }) => namespace));
+    for (const record of found.records) {
+      this.spent += 1 + record.bytes.byteLength / BYTES_PER_NAME;
+      if (record.kind !== 'events') continue;
+      for (const batch of batchesOf(record))
+        if (batch.header.count > 0) yield* this.adding((yield* openingStoredBatch(batch)).namespaces);
+    }
+  }
+
+  private *adding(names: readonly string[]): Work<void> {
+    for (const name of names) {
+      this.spent += NAMES_PER_EVENT;
+      if (!this.names.has(name) && this.namespaces.matches(name)) {
+        this.names.add(name);
+        this.bytes += NAME_OVERHEAD_BYTES + 2 * name.length;
+      }
+      yield;
+    }
+  }
+}

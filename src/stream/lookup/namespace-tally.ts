@@ -1,0 +1,155 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work } from '../../base/index.js';
+import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.js';
+import { batchesOf, openingStoredBatch } from '../../wire/index.js';
+import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.js';
+import type { Span } from '../event-index/index.js';
+
+interface TallyOptions {
+  readonly namespaces: NamespaceFilter;
+  readonly after: Buffer;
+  readonly afterCounter: Counter;
+  readonly beforeCounter: number;
+  /** The maximum number of names in memory. Default: `LIMITS.talliedNamespaces`. */
+  readonly max?: number;
+  readonly slices?: TimeSlices;
+}
+
+/**
+ * Counts the events per namespace in unindexed records. At most `LIMITS.talliedNamespaces` names are in memory. If
+ * there are more, the records are scanned again for the later names.
+ */
+export class RecordTally implements NamespaceCursor {
+  private readonly ranges: readonly Span[];
+  private readonly log: Pick<CommittedLog, 'read'>;
+  private readonly options: TallyOptions;
+  private after: Buffer;
+  private ended = false;
+
+  constructor(ranges: readonly Span[], log: Pick<CommittedLog, 'read'>, options: TallyOptions) {
+    this.ranges = ranges;
+    this.log = log;
+    this.options = options;
+    this.after = options.after;
+  }
+
+  async next(): Promise<readonly NamespaceCount[]> {
+    if (this.ended) return [];
+    const { max = LIMITS.talliedNamespaces, slices = UNSLICED } = this.options;
+    const window = new Window(this.after, max);
+    for (const { from, to } of this.ranges) {
+      for (let next = logIndex(from); next <= to; ) {
+        const records = await this.log.read(next, logIndex(to), LIMITS.readChunkBytes);
+        for (const record of records) {
+          if (record.kind !== 'events') continue;
+          for (const batch of batchesOf(record)) {
+            await runSliced(slices, this.counting(batch, window));
+            if (slices.isDue) await slices.next();
+          }
+        }
+        next = advanced(next, logIndex(next + records.length), 'counting namespaces');
+      }
+    }
+    this.ended = window.isWhole;
+    const counted = await runSliced(slices, window.ascending());
+    this.after = Buffer.from(counted.at(-1)?.name ?? this.after);
+    return counted;
+  }
+
+  private *counting(batch: StoredBatch, window: Window): Work<void> {
+    const { baseCounter, actor } = batch.header;
+    const { namespaces, afterCounter, beforeCounter } = this.options;
+    const count = Math.min(batch.header.count, beforeCounter - baseCounter);
+    const first = Math.max(0, afterCounter + 1 - baseCounter);
+    if (first >= count) return;
+    const body = yield* openingStoredBatch(batch);
+    // Skip names that occur only in events outside the range.
+    const met = new Set<number>();
+    for (let position = first; position < count; position++) met.add(body.namespaceIndexOf(position));
+    const tallies: (Tally | undefined)[] = [];
+    for (const [at, name] of body.namespaces.entries()) {
+      tallies.push(met.has(at) && namespaces.matches(name) ? window.tallyOf(name) : undefined);
+      if (at % NAMES_AT_ONCE === 0) yield;
+    }
+    if (tallies.every((tally) => tally === undefined)) return;
+    for (let position = first; position < count; position++) {
+      tallies[body.namespaceIndexOf(position)]?.add({ counter: counter(baseCounter + position), actor });
+    }
+  }
+}
+
+/** The number of names to process between yields. */
+const NAMES_AT_ONCE = 16;
+
+/** The approximate memory overhead of a name, excluding its text. */
+const NAME_OVERHEAD_BYTES = 400;
+
+class Tally {
+  readonly text: string;
+  readonly name: Buffer;
+  count = 0;
+  first: EventId | undefined;
+  last: EventId | undefined;
+
+  constructor(text: string) {
+    this.text = text;
+    this.name = Buffer.from(text);
+  }
+
+  add(id: EventId): void {
+    this.count++;
+    this.first ??= id;
+    this.last = id;
+  }
+}
+
+/** The tallies of the first names after a given name, limited by count and by size. */
+class Window {
+  isWhole = true;
+  private readonly after: Buffer;
+  private readonly max: number;
+  private bytes = 0;
+  private readonly tallies = new Map<string, Tally>();
+  private readonly greatest = new MinHeap<Tally>((left, right) => Buffer.compare(right.name, left.name));
+
+  constructor(after: Buffer, max: number) {
+    this.after = after;
+    this.max = max;
+  }
+
+  /** Returns undefined if the name is outside this window. */
+  tallyOf(text: string): Tally | undefined {
+    const known = this.tallies.get(text);
+    if (known !== undefined) return known;
+    const tally = new Tally(text);
+    const { name } = tally;
+    if (Buffer.compare(name, this.after) <= 0) return undefined;
+    if (!this.isWhole && Buffer.compare(name, this.greatest.min?.name ?? name) > 0) return undefined;
+    this.tallies.set(text, tally);
+    this.greatest.push(tally);
+    this.bytes += 2 * name.byteLength + NAME_OVERHEAD_BYTES;
+    while (this.tallies.size > this.max || (this.bytes > LIMITS.talliedNamespaceBytes && this.tallies.size > 1))
+      this.dropGreatest();
+    return this.tallies.has(text) ? tally : undefined;
+  }
+
+  /** A dropped name never reenters the window, so the counts of the remaining names are complete. */
+  private dropGreatest(): void {
+    this.isWhole = false;
+    const dropped = this.greatest.pop();
+    if (dropped === undefined) return;
+    this.tallies.delete(dropped.text);
+    this.bytes -= 2 * dropped.name.byteLength + NAME_OVERHEAD_BYTES;
+  }
+
+  /** Empties the window. */
+  *ascending(): Work<NamespaceCount[]> {
+    const counted: NamespaceCount[] = [];
+    for (let next = this.greatest.pop(); next !== undefined; next = this.greatest.pop()) {
+      const { name, count, first, last } = next;
+      if (first !== undefined && last !== undefined) counted.push({ name, count, first, last });
+      if (counted.length % NAMES_AT_ONCE === 0) yield;
+    }
+    return counted.reverse();
+  }
+}
