@@ -2,10 +2,10 @@ import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin, TokenSource } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './admin/access.js';
+import type { ClientContext } from './connection/client-context.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
-import type { ClientContext } from './connection/retry-state.js';
 import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
 import { checkText } from './options/arguments.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './options/deprecated-options.js';
@@ -87,9 +87,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
 );
 
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
-export function contextOf(
-  options: ClientOptions,
-): Omit<ClientContext, 'closing' | 'pool' | 'aggregates' | 'onConnected'> {
+export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
   refuseMisplacedUrl(options);
   checkClientOptions(options);
   if (options.apiKey !== undefined && options.token !== undefined)

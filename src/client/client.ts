@@ -29,14 +29,15 @@ import type { CommandOptions, CommandTarget, Decide } from './aggregates/command
 import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
 import type { AggregateOptions, Evolve } from './aggregates/model.js';
 import type { AggregateScope } from './aggregates/scope.js';
-import { SharedAggregateState } from './aggregates/shared-state.js';
+import { type AggregateContext, SharedAggregateState } from './aggregates/shared-state.js';
 import { discardSnapshots } from './aggregates/snapshots.js';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
 import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/client-context.js';
 import { ConnectionPool } from './connection/connection-pool.js';
 import { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
-import { type ClientContext, clientClosed } from './connection/retry-state.js';
+import { clientClosed } from './connection/retry-state.js';
 import { RunningWorkers } from './connection/running-workers.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './consumers/consumer-group.js';
@@ -98,7 +99,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Manages the API keys, users and tokens of a secured cluster. */
   readonly access: Access;
   /** @internal */
-  protected readonly context: ClientContext;
+  protected readonly context: AggregateContext;
   private readonly producer: Producer;
   private readonly commandTarget: CommandTarget<EventInput>;
   private readonly publisher: Publisher;

@@ -91,6 +91,7 @@ export type {
   ImportSource,
   ImportVerification,
 } from './imports/import-types.js';
+export type { DerivedTags, TagValues } from './options/tag-types.js';
 export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.js';
 export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
@@ -136,7 +137,6 @@ export type {
   MigrationReport,
 } from './typed/migration/migration-report.js';
 export type { StandardSchema } from './typed/standard-schema.js';
-export type { DerivedTags, TagValues } from './typed/tag-values.js';
 export { type ClientOf, TypedClient } from './typed/typed-client.js';
 export { TypedEvents } from './typed/typed-events.js';
 export { TypedProducer } from './typed/typed-producer.js';

@@ -5,13 +5,11 @@ export { sampleTag } from './added-tags/tag-sample.js';
 export type { Erasure } from './base/erasure.js';
 export * from './base/ports.js';
 export {
-  type BackupHold,
   DEFAULT_GROUP,
   incarnationOf,
   lostEventError,
   retryIfOvertaken,
   type StreamGroup,
-  type StreamObserver,
 } from './base/stream-group.js';
 export type { BacklogStats } from './consumers/backlog.js';
 export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement } from './consumers/consumer.js';
@@ -22,6 +20,9 @@ export { outcomesIn } from './consumers/ledger-filter.js';
 export { unknownGroup } from './consumers/local-group.js';
 export type { NewKinds } from './consumers/passed-events.js';
 export type { PullLimits } from './consumers/pull-consumer.js';
+export type { StreamObserver } from './context/observers.js';
+export type { BackupHold } from './context/stream-options.js';
+export type { StreamLog, StreamStorage } from './context/stream-storage.js';
 export { BlankLedger, countLost, describeLost } from './erasure/blank-ledger.js';
 export { copiedEvent, ErasureMatcher, selectsOccurrences } from './erasure/matcher.js';
 export { PurgeProof } from './erasure/purge-proof.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, type Term } from '../base/index.js';
 import { logTimeCommand } from '../machine/stream/index.js';
 import { trustMs } from '../raft-group/index.js';
-import type { StreamOptions } from './base/stream-group.js';
+import type { StreamOptions } from './context/stream-options.js';
 
 /**
  * Resets log time if it is in the future, which happens after the clocks of a majority, or of a single-node cluster,

@@ -9,7 +9,8 @@ import {
 } from '../machine/stream/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
-import { type BackupHold, firstOf, indexFrom, type StreamOptions } from './base/stream-group.js';
+import { firstOf, indexFrom } from './base/stream-group.js';
+import type { BackupHold, StreamOptions } from './context/stream-options.js';
 
 /** The applied position at the start of a check. */
 interface Applied {

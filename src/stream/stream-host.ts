@@ -4,11 +4,12 @@ import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
 import type { ActiveVersion } from '../operations/index.js';
 import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
-import type { StreamStorage, SubmittedBatch } from './base/ports.js';
-import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './base/stream-group.js';
-import { GroupMemory } from './consumers/group-memory.js';
+import type { SubmittedBatch } from './base/ports.js';
+import { GroupMemory } from './context/group-memory.js';
 import { ListenerBuffer } from './context/listener-buffer.js';
 import { MatchMemory } from './context/match-memory.js';
+import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './context/stream-options.js';
+import type { StreamStorage } from './context/stream-storage.js';
 import { IndexBudget } from './event-index/index.js';
 import { Stream } from './stream.js';
 

@@ -4,80 +4,51 @@ import {
   DEAD_LETTERS_FLAG,
   ERASED_NAMESPACE,
   type Event,
-  hasSchedules,
   type NamespaceFilter,
   type NewEvent,
-  NO_PRODUCER,
-  plainLengthOf,
   type Query,
   timestampOfBatch,
 } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
-  type AppendCommand,
-  appendCommand,
   type CounterRange,
   checkSettingsChanges,
   checkValidationChanges,
-  type Guard,
   type LogBegin,
   logBeginCommand,
   NO_EVENTS,
-  OutdatedCheck,
-  OutdatedGuard,
   openCommand,
   type Progress,
   type ProposedImportStep,
   type SettingsChanges,
   type StreamMachine,
   settingsCommand,
-  type UnplacedEvents,
   type ValidationChanges,
   withImportStep,
 } from '../machine/stream/index.js';
-import { FEATURES, type Feature } from '../operations/index.js';
+import { FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
-import {
-  batchesOf,
-  decompressBody,
-  type EventRows,
-  joinRows,
-  openingStoredBatch,
-  type PackedBody,
-  packBody,
-} from '../wire/index.js';
+import { batchesOf, type EventRows, joinRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
-import { CommandTurns } from './append/command-turns.js';
+import { Appender } from './append/appender.js';
 import { ConditionLookup } from './append/condition-lookup.js';
 import { ErasedKeys } from './append/erased-keys.js';
-import { type CheckedBatch, deadLettersIn, EventChecks } from './append/event-checks.js';
+import { deadLettersIn, EventChecks } from './append/event-checks.js';
 import { KeyLookup } from './append/key-lookup.js';
-import { OvertakenLookups } from './append/overtaken-lookups.js';
-import { maxAgeRejection } from './append/schedule-checks.js';
-import { ValidationQueue } from './append/validation-queue.js';
-import { missingFeature, requireFeature } from './append/version-wait.js';
 import { DeferredProgress } from './base/deferred-progress.js';
 import { arrivalMs, LogPositions } from './base/log-positions.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './base/ports.js';
-import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './base/stream-group.js';
+import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
+import type { StreamOptions } from './context/stream-options.js';
 import { Eraser } from './erasure/eraser.js';
 import { HiddenEvents } from './erasure/hidden-events.js';
 import { Purger } from './erasure/purger.js';
-import {
-  EventIndex,
-  FORWARDABLE,
-  type IndexFormat,
-  IndexNotReady,
-  loadRows,
-  RETRIED,
-  Search,
-  type SearchOptions,
-} from './event-index/index.js';
+import { EventIndex, type IndexFormat, loadRows, Search, type SearchOptions } from './event-index/index.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
 import { AggregateSnapshots } from './lookup/aggregate-snapshots.js';
 import type { Descendant } from './lookup/descendant-search.js';
@@ -111,8 +82,6 @@ export interface LoadOptions {
   readonly maxBytes?: number | undefined;
 }
 
-type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
-
 /** One node's replica of a stream: the event-specific behavior on top of a Raft group. */
 export class Stream {
   readonly group: StreamGroup;
@@ -136,14 +105,10 @@ export class Stream {
   readonly retention: Pick<Retention, 'preview'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
-  private readonly startedMs: number;
   private readonly positions: LogPositions;
-  private readonly conditions: ConditionLookup;
-  private readonly turns: CommandTurns;
+  private readonly appender: Appender;
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
-  private readonly validationQueue = new ValidationQueue();
-  private readonly overtaken: OvertakenLookups;
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
@@ -159,8 +124,6 @@ export class Stream {
     const { slices } = budget;
     this.group = group;
     this.options = options;
-    this.overtaken = new OvertakenLookups(options.clock);
-    this.startedMs = clock.nowMs();
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     const observer = streamObserver?.index;
     const purgedThrough = (): number => stored.purge?.through ?? 0;
@@ -179,10 +142,10 @@ export class Stream {
     this.checkpoints = new CheckpointCommitter({ group, clock, projections, deferred, matcher, append });
     this.projectionMonitor = new ProjectionMonitor(options, index, projections, this.checkpoints);
     const erasedKeys = new ErasedKeys();
-    this.conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
-    this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
+    const conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
     this.keys = new KeyLookup({ group, index, slices });
     this.checks = new EventChecks({ group, slices });
+    this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
     const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
@@ -194,7 +157,7 @@ export class Stream {
     this.listeners = new Listeners(budget);
     this.commitWaiters = new CommitWaiters(options, () => matcher.wakeAll());
     const appendUpdate: AppendUpdate = (schedule, body) =>
-      this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command));
+      this.appender.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command));
     this.recurring = new RecurringSchedules(options, this.checks, appendUpdate);
     const scheduler = new Scheduler(options, this, appendUpdate);
     this.schedule = scheduler;
@@ -274,7 +237,7 @@ export class Stream {
    */
   submit(body: PackedBody, terms?: BatchOptions): Promise<Proposed> {
     const { group } = this;
-    return this.append(group.self, { ...terms, body }, (command) => group.submit(command));
+    return this.appender.append(group.self, { ...terms, body }, (command) => group.submit(command));
   }
 
   /**
@@ -282,18 +245,7 @@ export class Stream {
    * the stream is restricted to one producer, and otherwise like {@link submit}.
    */
   async checkNonDurable(body: PackedBody): Promise<NonDurableBatch> {
-    const { writer } = this.state.validation ?? {};
-    if (writer !== undefined)
-      throw new FlotillaError(
-        'PERMISSION_DENIED',
-        `only producer "${writer}" may write to this stream, and only durable events`,
-      );
-    const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
-    const isChecked = !this.validationQueue.isEmpty || this.checks.areNeededFor(body);
-    const { refusal } = isChecked ? await this.validationQueue.run(body.body.byteLength, check) : {};
-    if (refusal !== undefined) throw refusal;
-    if (this.group.role !== 'leader')
-      throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
+    await this.appender.checkNonDurable(body);
     return { body, timestampMs: this.options.clock.utcMs() };
   }
 
@@ -316,114 +268,29 @@ export class Stream {
 
   /** Appends a batch that another node forwarded. It is not forwarded again. */
   proposeFor(actor: ActorId, body: PackedBody, terms?: BatchOptions): Promise<Proposed> {
-    return this.append(actor, { ...terms, body }, (command) => this.group.propose(command));
+    return this.appender.append(actor, { ...terms, body }, (command) => this.group.propose(command));
   }
 
   /** Appends system events, in namespaces that clients cannot write to. Must be called on the leader. */
   appendOwn(actor: ActorId, events: readonly NewEvent[]): Promise<Proposed> {
-    return this.append(actor, { body: packBody(events), isOwn: true }, (command) => this.group.propose(command));
+    return this.appender.append(actor, { body: packBody(events), isOwn: true }, (command) =>
+      this.group.propose(command),
+    );
   }
 
   /** @internal Changes an import atomically with a batch, which may be empty. Must be called on the leader. */
   appendToImport(actor: ActorId, step: ProposedImportStep, body: PackedBody): Promise<Proposed> {
-    return this.append(actor, { body }, (command) => this.group.propose(withImportStep(command, step)));
+    return this.appender.append(actor, { body }, (command) => this.group.propose(withImportStep(command, step)));
   }
 
   /** Appends a consumer group's progress, atomically with a batch if there is one. */
   private async settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
     const actor = batch.receivedBy ?? batch.takenInBy ?? group.self;
-    const place = await this.append(actor, { progress, ...batch }, (command) => group.propose(command));
+    const place = await this.appender.append(actor, { progress, ...batch }, (command) => group.propose(command));
     // An earlier append stored the events, but the deliveries must still be settled.
     if (place.isDuplicate) await this.settle(progress);
     return place;
-  }
-
-  private append(
-    actor: ActorId,
-    batch: AppendedBatch,
-    propose: (command: AppendCommand) => Promise<Proposed>,
-  ): Promise<Proposed> {
-    const { conditions, body } = batch;
-    if (conditions === undefined || !this.turns.concern(conditions) || this.group.role !== 'leader')
-      return this.checkAndPropose(actor, batch, propose);
-    const events = this.conditions.lastEventsSync(body) ?? [];
-    const bytes = body.body.byteLength;
-    return this.turns.run({ conditions, events, bytes }, () => this.checkAndPropose(actor, batch, propose));
-  }
-
-  private async checkAndPropose(
-    actor: ActorId,
-    batch: AppendedBatch,
-    propose: (command: AppendCommand) => Promise<Proposed>,
-  ): Promise<Proposed> {
-    const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
-    // A client may learn that compression is active before this node does.
-    const sent = this.options.activeVersion.has(FEATURES.compression) ? batch.body : decompressBody(batch.body);
-    if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
-      throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
-    const waiter = stamp.producer === 0 ? FORWARDABLE : RETRIED;
-    let guard: Guard | undefined;
-    /** Set after the log has overtaken a lookup. The batch then skips the queue, in which others wait for it. */
-    let overtaken: Partial<ValidatedBatch> | undefined;
-    for (let tries = 1; ; tries++) {
-      const missing = missingFeature(this.options.activeVersion, sent, batch);
-      const validated: Partial<ValidatedBatch> =
-        overtaken ?? (missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {});
-      const { check, unplaced } = validated;
-      const hasPriority = overtaken !== undefined;
-      if (hasPriority) this.overtaken.count++;
-      const body = check?.body ?? sent;
-      try {
-        const claim = key && (await this.keys.claim(key, sent, waiter));
-        if (conditions.length > 0) {
-          const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
-          guard = recent ?? (await this.conditions.lookUp(conditions, guard, waiter));
-        }
-        const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
-        const proposed = propose(
-          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
-        );
-        if (body.count > 0) this.deferred.onAppend();
-        return await proposed;
-      } catch (error) {
-        const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
-        // Leadership moved during a lookup, so the next attempt forwards the batch.
-        const hasYielded = error instanceof IndexNotReady && error.forwardTo !== undefined;
-        if (!(isOutdated || hasYielded) || tries === LIMITS.appendTries) throw error;
-        overtaken = error instanceof OutdatedGuard && guard?.skipsLookup !== true ? validated : undefined;
-      } finally {
-        if (hasPriority) this.overtaken.count--;
-      }
-    }
-  }
-
-  /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
-  private mustQueue(body: PackedBody): boolean {
-    const mustWait =
-      !this.validationQueue.isEmpty || this.isThrottled || this.overtaken.delays(body.count) || hasSchedules(body.body);
-    return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
-  }
-
-  private get isThrottled(): boolean {
-    return this.index.isOverloaded && this.group.role === 'leader';
-  }
-
-  private validateQueued(sent: PackedBody, missing: Feature | undefined): Promise<ValidatedBatch> {
-    const { checks, conditions } = this;
-    const arrivedMs = this.options.clock.nowMs();
-    return this.validationQueue.run(plainLengthOf(sent.body), async () => {
-      if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
-      if (this.isThrottled) await this.index.throttle(arrivedMs);
-      if (this.overtaken.delays(sent.count)) await this.overtaken.giveWay(arrivedMs);
-      const isScheduled = hasSchedules(sent.body);
-      if (isScheduled) await requireFeature(this.options, FEATURES.scheduling, this.startedMs, arrivedMs);
-      const checked = await checks.check(sent);
-      const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
-      const check = refusal === undefined ? checked : { ...checked, refusal };
-      const { body } = check;
-      return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };
-    });
   }
 
   /**
@@ -533,9 +400,4 @@ export class Stream {
     while (id === 0 || this.state.producers.get(id) !== undefined) id = (id + 1) % 2 ** 53;
     return id;
   }
-}
-
-interface ValidatedBatch {
-  readonly check: CheckedBatch;
-  readonly unplaced: UnplacedEvents | undefined;
 }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { GroupMemory, GroupShare } from '../../src/stream/consumers/group-memory.js';
+import { GroupShare } from '../../src/stream/consumers/group-share.js';
+import { GroupMemory } from '../../src/stream/context/group-memory.js';
 
 test('wakes only as many waiting consumer groups as the released memory allows', async () => {
   const memory = new GroupMemory();

@@ -13,8 +13,8 @@ import { type ConnectionString, OPERATIONS, requirementOf } from '../../operatio
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { unsupported } from '../connection/learned-version.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';

@@ -2,7 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import { checkTags } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 
 export interface TagAddition {

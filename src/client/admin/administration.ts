@@ -1,8 +1,8 @@
 import type { Finding } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { resumableRead } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { type CatalogueCopy, readCatalogue } from '../read/catalogue-read.js';
 import { type LogOptions, type LogPart, LogRead } from '../read/log-read.js';

@@ -2,7 +2,7 @@ import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 
 const BACKUP = proto.BackupServiceDefinition;

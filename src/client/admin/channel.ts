@@ -2,7 +2,7 @@ import { FlotillaError } from '../../base/index.js';
 import { checkChannelName } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 import type { TermForm } from '../produce/event-form.js';

@@ -2,7 +2,7 @@ import { type Finding, FlotillaError, invalidArgument, shellCommand, toFlotillaE
 import { isUnknownMethod } from '../../rpc/index.js';
 import { findingFromProto, proto } from '../../wire/index.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 

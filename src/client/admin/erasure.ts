@@ -21,7 +21,7 @@ import {
 } from '../../wire/index.js';
 import { isActive, whenActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';

@@ -1,6 +1,6 @@
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { tagsIn } from '../options/tag-terms.js';
 import { warnOnce } from '../options/warnings.js';
-import { tagsIn } from '../read/tag-reads.js';
 import { definitionsByGlob } from './recorded-definitions.js';
 
 /** An untyped erasure cannot derive tags, but the stream records which ones a migration has left incomplete. */

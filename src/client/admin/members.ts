@@ -1,6 +1,6 @@
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkActor, checkTexts } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';

@@ -2,7 +2,7 @@ import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAM
 import { checkWebhookGlobs } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { warnOfUnusedKeys } from '../consumers/group-creation.js';
 import { type GroupInfo, infoOf as groupInfoOf } from '../consumers/group-info.js';

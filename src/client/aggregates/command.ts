@@ -1,6 +1,5 @@
 import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { Delivery } from '../consumers/delivery.js';
 import type { Metadata } from '../options/metadata.js';
@@ -17,7 +16,7 @@ import type { HistoryReader } from './history-reader.js';
 import { AggregateLoad, type CommandConsistency } from './load.js';
 import { checkNewEvents } from './model.js';
 import { checkSameCommand } from './reused-key.js';
-import type { Handover } from './shared-state.js';
+import type { AggregateContext, Handover } from './shared-state.js';
 
 export interface CommandOptions extends CallOptions {
   /**
@@ -47,7 +46,7 @@ export interface ChangeOptions extends CommandOptions {
 /** The client that appends a command's events. */
 export interface CommandTarget<In> {
   readonly producer: Producer;
-  readonly context: ClientContext;
+  readonly context: AggregateContext;
   readonly form: { encode(inputs: readonly In[], defaults?: Metadata): readonly EventInput[] };
   /** Set in a view from `withMetadata()`. */
   readonly defaults?: Metadata | undefined;

@@ -1,8 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { ConditionTerms } from '../../event/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
-import type { Handover, Queue } from './shared-state.js';
+import type { AggregateContext, Handover, Queue } from './shared-state.js';
 
 /**
  * How long an attempt may make the next queued command wait until it has decided, and then for its append. The first
@@ -42,7 +41,7 @@ const RESERVATION = { afterMs: 100, slackMs: 100, max: 4 };
 const REMEMBERED_MS = 1000;
 const REMEMBERED_MAX = 1024;
 
-type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing' | 'aggregates'>;
+type ContenderContext = Pick<AggregateContext, 'timeoutMs' | 'closing' | 'aggregates'>;
 
 interface Named {
   readonly scope: { readonly name: string };

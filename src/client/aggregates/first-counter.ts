@@ -1,8 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
-import { streamInfoFrom } from '../admin/streams.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { AggregateContext } from './shared-state.js';
 
 /**
  * Nodes older than 0.2.0 report retention only in a separate call. If that call can only lead to a warning, it is made
@@ -10,17 +9,17 @@ import type { ClientContext } from '../connection/retry-state.js';
  */
 const CHECK_INTERVAL_MS = 1000;
 
-export async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+export async function fetchFirstCounter(context: AggregateContext, signal: AbortSignal | undefined): Promise<number> {
   const request = { stream: context.stream };
-  const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
+  const { stream } = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
     signal,
   });
-  const { nextCounter, events } = streamInfoFrom(response);
-  return nextCounter - events;
+  if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
+  return stream.nextCounter - stream.events;
 }
 
 /** Returns 0 if the check is skipped or fails. */
-export async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+export async function sampleFirstCounter(context: AggregateContext, signal: AbortSignal | undefined): Promise<number> {
   const nowMs = performance.now();
   if (nowMs - context.aggregates.retentionCheckedMs < CHECK_INTERVAL_MS) return 0;
   context.aggregates.retentionCheckedMs = nowMs;

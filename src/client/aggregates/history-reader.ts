@@ -2,7 +2,6 @@ import { FlotillaError } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { askOnce, isTooOld } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, linkSignals } from '../connection/signals.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
@@ -13,6 +12,7 @@ import type { Fold } from './model.js';
 import { Replay } from './replay.js';
 import { checkRetention } from './retention.js';
 import { Scope, type Selector } from './scope.js';
+import type { AggregateContext } from './shared-state.js';
 import { SnapshotRead } from './snapshot-read.js';
 import { Snapshots } from './snapshots.js';
 
@@ -40,12 +40,12 @@ const UNCONFIRMED = 'an aggregate was read without a majority, so its newest eve
 
 /** Reads the history of one aggregate, and derives states from it. */
 export class HistoryReader<State> {
-  readonly context: ClientContext;
+  readonly context: AggregateContext;
   readonly scope: Scope;
   readonly fold: Fold<State>;
   readonly snapshots: Snapshots<State> | undefined;
 
-  constructor(context: ClientContext, fold: Fold<State>) {
+  constructor(context: AggregateContext, fold: Fold<State>) {
     const { of, checkedFilter, isFromTemplate, form, options } = fold.model;
     const snapshot = options?.snapshot;
     this.context = context;

@@ -1,14 +1,14 @@
 import { FlotillaError } from '../../base/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { warnOnce } from '../options/warnings.js';
 import { fetchFirstCounter, sampleFirstCounter } from './first-counter.js';
+import type { AggregateContext } from './shared-state.js';
 
 /**
  * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
  * `reported` is the first retained counter, or 0 if the node did not report it.
  */
 export async function checkRetention(
-  context: ClientContext,
+  context: AggregateContext,
   reported: number,
   isRequired: boolean,
   signal: AbortSignal | undefined,

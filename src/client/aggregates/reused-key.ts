@@ -1,11 +1,11 @@
 import { FlotillaError } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { nameOf } from '../options/tag-terms.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Receipt } from '../produce/receipt.js';
 import { eventsOfReceipt } from '../produce/receipt-events.js';
 import type { Event } from '../read/event.js';
-import { nameOf } from '../typed/derived-tags.js';
 import type { AggregateLoad } from './load.js';
 
 const USED_ELSEWHERE = 'the idempotency key was already used for other aggregates';

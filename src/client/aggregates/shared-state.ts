@@ -1,3 +1,4 @@
+import type { ClientContext } from '../connection/client-context.js';
 import type { History } from './history.js';
 import { HistoryCache } from './history-cache.js';
 import { LongReplays } from './long-replays.js';
@@ -36,4 +37,9 @@ export class SharedAggregateState {
   constructor(cacheBytes = 0) {
     this.cache = cacheBytes > 0 ? new HistoryCache(cacheBytes) : undefined;
   }
+}
+
+export interface AggregateContext extends ClientContext {
+  /** @internal */
+  readonly aggregates: SharedAggregateState;
 }

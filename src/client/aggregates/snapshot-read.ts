@@ -1,12 +1,12 @@
 import { LIMITS } from '../../base/index.js';
 import { isQuery, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';
 import type { LongReplays, ReplayClaim } from './long-replays.js';
 import type { Replay } from './replay.js';
+import type { AggregateContext } from './shared-state.js';
 import { Samples } from './snapshot-samples.js';
 import type { Coverage, Snapshots } from './snapshots.js';
 
@@ -51,7 +51,7 @@ export class SnapshotRead<State> extends EventRead {
   private phase: 'trusting' | 'rejecting' | 'replaying' = 'trusting';
 
   constructor(
-    context: Pick<ClientContext, 'stream' | 'incarnation' | 'aggregates' | 'timeoutMs'>,
+    context: Pick<AggregateContext, 'stream' | 'incarnation' | 'aggregates' | 'timeoutMs'>,
     options: ReadOptions,
     request: proto.ReadRequest,
     { snapshots, replay, selectorKey, mayWait }: SnapshotLoad<State>,

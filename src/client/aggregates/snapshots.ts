@@ -3,11 +3,11 @@ import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/
 import { checkProjectionName } from '../../event/index.js';
 import { proto, unpackState } from '../../wire/index.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
+import type { AggregateContext } from './shared-state.js';
 import type { Sample } from './snapshot-samples.js';
 import { isObject } from './state-copy.js';
 import { encodeState, restoreEventForms } from './state-encoding.js';
@@ -56,10 +56,10 @@ export class Snapshots<State> {
   readonly every: number;
   private readonly label: string;
   private readonly signature: string;
-  private readonly context: ClientContext;
+  private readonly context: AggregateContext;
   private readonly options: SnapshotOptions<State>;
 
-  constructor(context: ClientContext, options: SnapshotOptions<State>, signature = '') {
+  constructor(context: AggregateContext, options: SnapshotOptions<State>, signature = '') {
     checkSnapshotOptions(options, 'snapshot');
     const { name, version, every = LIMITS.aggregateSnapshotEvents } = options;
     checkText(name, 'snapshot.name');
@@ -169,7 +169,7 @@ function describeValue(this: Record<string, unknown>, key: string, value: unknow
   return isObject(value) ? value : `${typeof value} ${typeof value === 'function' ? '' : String(value)}`;
 }
 
-export async function discardSnapshots(context: ClientContext, options: CallOptions): Promise<void> {
+export async function discardSnapshots(context: AggregateContext, options: CallOptions): Promise<void> {
   await callWithRetry(
     context,
     AGGREGATES,

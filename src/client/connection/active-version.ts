@@ -9,8 +9,8 @@ import {
 import { type Feature, versionHas } from '../../operations/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { callInSession, fetchVersions, withRetry } from './call-with-retry.js';
+import type { ClientContext } from './client-context.js';
 import { unsupported } from './learned-version.js';
-import type { ClientContext } from './retry-state.js';
 
 /**
  * Resolves once the cluster has activated the required version, so that no member can ignore a field of that version.

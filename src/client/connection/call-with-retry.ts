@@ -9,10 +9,11 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import type { ClientContext } from './client-context.js';
 import { requireNodeSupport } from './learned-version.js';
 import { plainUnary } from './plain-calls.js';
 import { orPlain } from './plain-transport.js';
-import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
+import { type AttemptOptions, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
 
 export interface RetryOptions extends AttemptOptions {

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { fetchVersions } from './call-with-retry.js';
-import type { ClientContext } from './retry-state.js';
+import type { ClientContext } from './client-context.js';
 
 /** The pause between checks starts short, because a new cluster activates its version within moments. */
 const FIRST_PAUSE_MS = 100;

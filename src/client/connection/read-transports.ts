@@ -1,9 +1,9 @@
 import { LIMITS } from '../../base/index.js';
 import { CARRIED } from '../../rpc/index.js';
 import type { proto } from '../../wire/index.js';
+import type { ClientContext } from './client-context.js';
 import type { Lane, PlainAttempt, Responses } from './plain-calls.js';
 import { orPlain } from './plain-transport.js';
-import type { ClientContext } from './retry-state.js';
 import { RequestCall } from './session/session-call.js';
 
 /** One attempt at a read, on one node. */

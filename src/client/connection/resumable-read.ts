@@ -1,7 +1,8 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import type { ClientContext } from './client-context.js';
 import { type Responses, StalledRead } from './plain-calls.js';
 import type { ReadAttempt } from './read-transports.js';
-import { type ClientContext, type RetryOverride, RetryState } from './retry-state.js';
+import { type RetryOverride, RetryState } from './retry-state.js';
 
 /**
  * The timeout for a read's first response, as a multiple of the usual response timeout. The node may be waiting for a

@@ -1,10 +1,10 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { callInSession } from './call-with-retry.js';
+import type { ClientContext } from './client-context.js';
 import type { Responses } from './plain-calls.js';
 import { avoid, type ReadTarget } from './read-spreader.js';
 import { eventResponses, laneOf, type ReadAttempt } from './read-transports.js';
-import type { ClientContext } from './retry-state.js';
 
 type Response = proto.ReadResponse | undefined;
 

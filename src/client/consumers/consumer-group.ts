@@ -3,7 +3,8 @@ import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, patternsOf } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { clientClosed } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck, withoutApplied } from '../options/option-check.js';
@@ -11,9 +12,9 @@ import { warn } from '../options/warnings.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
-import type { FollowedKinds } from '../typed/followed-kinds.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
+import type { FollowedDefinitions } from './followed-definitions.js';
 import { createGroup, warnOfUnusedKeys } from './group-creation.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { changeJobs, type GroupJob, type JobSelection, type JobsOptions, listJobs } from './group-jobs.js';
@@ -79,7 +80,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   private readonly form: EventForm<Out, In>;
   /** The ordering keys of a typed client's definitions. */
   private readonly entityKeys: readonly OrderKey[] | undefined;
-  private readonly kinds: FollowedKinds | undefined;
+  private readonly kinds: FollowedDefinitions | undefined;
 
   /** @internal Created by FlotillaClient. */
   constructor(
@@ -88,7 +89,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     options: GroupOptions,
     form: EventForm<Out, In>,
     entityKeys?: readonly OrderKey[],
-    kinds?: FollowedKinds,
+    kinds?: FollowedDefinitions,
   ) {
     checkText(name, 'name');
     checkGroupOptions(options, 'options', context.stream);

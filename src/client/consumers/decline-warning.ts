@@ -1,7 +1,7 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { pause } from '../connection/signals.js';
 import { warnOnce } from '../options/warnings.js';
 

@@ -1,8 +1,8 @@
 import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/index.js';
 import type { RpcClient, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { tryRefreshMembers } from '../connection/member-discovery.js';
-import type { ClientContext } from '../connection/retry-state.js';
 
 const TICK_MS = 200;
 /**

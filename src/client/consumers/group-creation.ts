@@ -4,9 +4,9 @@ import { FEATURES } from '../../operations/index.js';
 import { orderRulesFromProto, orderRulesToProto, proto } from '../../wire/index.js';
 import { isActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { warnOnce } from '../options/warnings.js';
-import type { FollowedKinds } from '../typed/followed-kinds.js';
+import type { FollowedDefinitions } from './followed-definitions.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { type GroupOptions, type OrderKey, orderRulesOf, settingsOf, startOf } from './group-options.js';
 
@@ -16,7 +16,7 @@ interface Target {
   readonly context: ClientContext;
   readonly name: string;
   readonly entityKeys: readonly OrderKey[] | undefined;
-  readonly kinds: FollowedKinds | undefined;
+  readonly kinds: FollowedDefinitions | undefined;
 }
 
 /** Creates or grows a consumer group, and warns if the result is not what the caller's options and definitions say. */

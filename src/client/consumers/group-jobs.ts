@@ -2,7 +2,7 @@ import { JOB_REASONS, LIMITS } from '../../base/index.js';
 import { checkRestriction, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';

@@ -1,15 +1,16 @@
 import { inspect } from 'node:util';
 import { FlotillaError } from '../../base/index.js';
 import { excerpt, type NamespaceFilter, shorten } from '../../event/index.js';
-import { type ClientContext, RetryState } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { RetryState } from '../connection/retry-state.js';
 import { onAbort, pause } from '../connection/signals.js';
 import type { EventForm } from '../produce/event-form.js';
 import { traceDelivery } from '../tracing/process-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
-import type { FollowedKinds } from '../typed/followed-kinds.js';
 import { ConsumerSession, connectionLost, type Failures, leaseExpired } from './consumer-session.js';
 import { type DeclineCause, DeclineWarning } from './decline-warning.js';
 import { Delivery } from './delivery.js';
+import type { FollowedDefinitions } from './followed-definitions.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
 
@@ -35,7 +36,7 @@ interface WorkerGroup<Out, In> {
   readonly form: EventForm<Out, In>;
   /** The worker's own namespaces, if the stored filter can grow beyond them. */
   readonly namespaces: NamespaceFilter | undefined;
-  readonly kinds: FollowedKinds | undefined;
+  readonly kinds: FollowedDefinitions | undefined;
 }
 
 /**

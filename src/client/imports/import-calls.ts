@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { ImportInfo } from './import-types.js';
 import { checkImportName } from './rows.js';

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.js';
 import { type EventId, type NewEvent, parseEventId } from '../../event/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { Dropped } from './dropped.js';
 import { appendToImport, listImports } from './import-calls.js';
 import type { ImportOptions, ImportReceiver, ImportReport } from './import-types.js';

@@ -2,7 +2,7 @@ import { actorId, counter, FlotillaError, finish } from '../../base/index.js';
 import { dueMsOf, encodeSchedule, type NewEvent } from '../../event/index.js';
 import { compileStoredFilter, type Filter, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { CallOptions } from '../connection/signals.js';
 import { warnOnce } from '../options/warnings.js';
 import type { ImportReceiver } from './import-types.js';

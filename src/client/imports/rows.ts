@@ -2,13 +2,13 @@
 import { FlotillaError, invalidArgument, LIMITS, present, rejectedEventOf } from '../../base/index.js';
 import { checkProjectionName, givenOccurrenceOf, type NewEvent, shorten } from '../../event/index.js';
 import { occurredAtFrom } from '../../wire/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { checkText } from '../options/arguments.js';
 import type { Metadata } from '../options/metadata.js';
+import { isJsonValue } from '../options/plain-values.js';
 import { warnOnce } from '../options/warnings.js';
 import { withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
-import { isJsonValue } from '../typed/stored-data.js';
 import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
 import type { ImportRow, ImportSource } from './import-types.js';
 

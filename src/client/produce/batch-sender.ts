@@ -3,10 +3,11 @@ import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { Alarm } from '../connection/alarm.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { CompressionGate } from '../connection/compression-gate.js';
 import { uploadMsOf } from '../connection/produce-call.js';
 import { ResponseTimer } from '../connection/response-timer.js';
-import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import { clientClosed } from '../connection/retry-state.js';
 import { onAbort, STOPPED } from '../connection/signals.js';
 import {
   abortedBeforeSend,

@@ -4,7 +4,7 @@ import { FEATURES } from '../../operations/index.js';
 import { proto } from '../../wire/index.js';
 import { isTooOld, whenActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { abortable } from '../connection/signals.js';
 import { type Receipt, receiptFromProto } from './receipt.js';
 

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { conditionsToProto, failureFromProto, type proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { ProduceCall } from '../connection/produce-call.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { Batch } from './batch.js';
 
 /** A produce stream to one node. It cannot be used after `onEnd` is called. */

@@ -1,8 +1,9 @@
 import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.js';
 import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
 import { BackOff } from '../connection/back-off.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { FirstContact } from '../connection/first-contact.js';
-import { type ClientContext, unreachableError } from '../connection/retry-state.js';
+import { unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
 
 export interface ProducerConnectionOptions

@@ -2,7 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import { checkProducerName } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 
 /** A batch's producer identity and sequence number. */
 export interface BatchNumber {

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import type { Feature } from '../../operations/index.js';
 import { whenActive } from '../connection/active-version.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText } from '../options/arguments.js';
 import { checkMaxEventBytes } from '../options/deprecated-options.js';

@@ -3,7 +3,7 @@ import { FlotillaError, LIMITS, toFlotillaError, upgradeErrorFor } from '../../b
 import type { NewEvent } from '../../event/index.js';
 import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Metadata } from '../options/metadata.js';
 import { withDefaults } from './default-metadata.js';

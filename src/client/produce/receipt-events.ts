@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import { filterToProto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { readEach } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { requestForAll } from '../read/read-options.js';

@@ -1,5 +1,5 @@
+import type { NamedTagValues } from '../options/tag-types.js';
 import type { QueryItem } from '../read/filter-options.js';
-import type { NamedTagValues } from '../typed/tag-values.js';
 import type { AppendOptions } from './append-options.js';
 
 /** A query item whose tags may be given by name. */

@@ -1,15 +1,15 @@
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { compileNamespaces, type NamespaceFilter, patternsOf } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { onAbort } from '../connection/signals.js';
+import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
 import { warn, warnOnce } from '../options/warnings.js';
 import { streamFlag } from '../options/wrong-event.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
 import { traceBatch } from '../tracing/process-span.js';
-import type { FollowedKinds } from '../typed/followed-kinds.js';
 import { ApplicationCalls } from './application-calls.js';
 import { BatchDecoder } from './batch-decoder.js';
 import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
@@ -27,7 +27,7 @@ export interface Definition<Out> {
   readonly filter: proto.Filter | undefined;
   readonly growFilter: boolean;
   readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
-  readonly kinds: FollowedKinds | undefined;
+  readonly kinds: FollowedDefinitions | undefined;
 }
 
 /** The state shared by all epochs of one instance. */

@@ -1,10 +1,10 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { resumableRead } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { steadyTail } from '../connection/steady-tail.js';
 import { dataBytesOf, type Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { callNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { pause } from '../connection/signals.js';
 import { getStatus, PROJECTION, type Status, statusOf } from './projection-info.js';
 

@@ -1,6 +1,6 @@
 /** The instances that run in this process, so that `waitFor()` can check their stores and `close()` can stop them. */
 import { DEFAULT_STREAM } from '../../event/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { Status } from './projection-info.js';
 import type { CheckpointStore } from './projection-options.js';
 

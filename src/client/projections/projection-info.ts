@@ -2,8 +2,8 @@ import { actorId, counter, FlotillaError, type ProjectionState } from '../../bas
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { resumableRead } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';

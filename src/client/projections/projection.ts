@@ -1,13 +1,13 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
+import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
 import { checkMissedOptions } from '../consumers/group-options.js';
 import { checkText, wordOf } from '../options/arguments.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
-import type { FollowedKinds } from '../typed/followed-kinds.js';
 import type { Definition } from './epoch.js';
 import { Instance } from './instance.js';
 import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
@@ -35,7 +35,7 @@ export class Projection<Out = Event> {
     name: string,
     options: ProjectionOptions,
     form: Definition<Out>['form'],
-    kinds?: FollowedKinds,
+    kinds?: FollowedDefinitions,
   ) {
     checkText(name, 'name');
     checkProjectionName(name, 'name');

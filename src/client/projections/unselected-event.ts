@@ -1,4 +1,4 @@
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { FilterInfo } from '../read/filter-options.js';
 import type { ReadOptions } from '../read/read-options.js';
 import { findEvent, type Status } from './projection-info.js';

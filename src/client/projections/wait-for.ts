@@ -1,7 +1,7 @@
 import { withTimeout } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import { BackOff } from '../connection/back-off.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { abortable, pause } from '../connection/signals.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import { isOfHistory, parseStored, positionOf } from './checkpoints.js';

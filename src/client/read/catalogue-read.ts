@@ -1,9 +1,9 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type CatalogueCopy, proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 
 export type { CatalogueCopy };

@@ -1,10 +1,11 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
-import type { ClientContext, RetryOverride } from '../connection/retry-state.js';
+import type { RetryOverride } from '../connection/retry-state.js';
 import { spreadResponses } from '../connection/spread-reads.js';
 import { type Event, eventsOfBatches, eventsOfPacks, eventsOfRows, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';

@@ -2,7 +2,7 @@ import { FlotillaError } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { eventFromProto, proto } from '../../wire/index.js';
 import { callNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { type Event, plainEvent } from './event.js';

@@ -1,10 +1,10 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
-import type { ClientContext } from '../connection/retry-state.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 

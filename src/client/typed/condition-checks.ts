@@ -1,10 +1,11 @@
 /** Warns of conditions that no defined event can violate, and that therefore always hold. */
 import { compileGlob, excerpt } from '../../event/index.js';
+import { nameOf } from '../options/tag-terms.js';
 import { warnOnce } from '../options/warnings.js';
 import type { AppendConditions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { QueryItem } from '../read/filter-options.js';
-import { nameOf, warnOfTag } from './derived-tags.js';
+import { warnOfTag } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 
 const ALWAYS_HOLDS = 'so the condition cannot fail; correct it, or use the untyped client for undefined events';

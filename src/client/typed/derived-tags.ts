@@ -2,12 +2,6 @@ import { excerpt } from '../../event/index.js';
 import { warnOnce } from '../options/warnings.js';
 import { traceTags } from './tag-trace.js';
 
-/** The part of a tag before its colon, or undefined if it has none. */
-export function nameOf(tag: string): string | undefined {
-  const colon = tag.indexOf(':');
-  return colon > 0 ? tag.slice(0, colon) : undefined;
-}
-
 /**
  * Returns false if a `tags` function neither mentions a name nor returns it for an event that has every property. A
  * function that it calls may still return the name on another branch.

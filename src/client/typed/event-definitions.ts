@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
 import { checkOptions, checkText } from '../options/arguments.js';
+import type { DerivedTags, TagNameOf } from '../options/tag-types.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
@@ -24,7 +25,6 @@ import type {
 } from './event-types.js';
 import type { NamespaceOf, ParameterNames, Values } from './namespace-template.js';
 import type { StandardSchema } from './standard-schema.js';
-import type { DerivedTags, TagNameOf } from './tag-values.js';
 import { globOf } from './template-globs.js';
 
 /**

@@ -15,6 +15,8 @@ import { checkTexts } from '../options/arguments.js';
 import { withDefaultOccurrence } from '../options/default-occurrence.js';
 import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
 import { optionsCheck } from '../options/option-check.js';
+import { isJsonValue } from '../options/plain-values.js';
+import type { TagValues } from '../options/tag-types.js';
 import { warnOnce } from '../options/warnings.js';
 import type { EventInput } from '../produce/event-input.js';
 import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
@@ -33,8 +35,8 @@ import {
   validate,
   withDateAdvice,
 } from './standard-schema.js';
-import { changesAgain, isJsonValue, type StoredData, storedData } from './stored-data.js';
-import { type TagValues, tagOf, tagsOf } from './tag-values.js';
+import { changesAgain, type StoredData, storedData } from './stored-data.js';
+import { tagOf, tagsOf } from './tag-values.js';
 import { type VersionOptions, Versions, versionOf } from './versions.js';
 
 const JSON_TYPE = 'application/json';

@@ -1,15 +1,15 @@
 import { LIMITS } from '../../base/index.js';
 import { globsOfPatterns, mayLieBelow, type NamespacePatterns, type OrderRule, RuleIndex } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
+import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 
 /** The definitions of a typed consumer group or projection. Warns if the order that they ask for does not hold. */
-export class FollowedKinds {
+export class FollowedKinds implements FollowedDefinitions {
   readonly orderKeys: readonly NonNullable<EventKind['orderKey']>[];
-  /** Undefined if there are more definitions than a request may list. */
   readonly definitions: proto.WorkerDefinitions | undefined;
   private readonly catalog: EventCatalog;
   private readonly kinds: readonly EventKind[];
@@ -29,7 +29,6 @@ export class FollowedKinds {
       : undefined;
   }
 
-  /** Compares the definitions with the stored rules of a consumer group whose order is derived. */
   checkOrder(group: string, stored: readonly OrderRule[], filter: NamespacePatterns): void {
     const globs = globsOfPatterns(filter);
     const kinds = this.kinds.filter(

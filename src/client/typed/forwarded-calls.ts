@@ -6,7 +6,7 @@ import type { RecordedDefinition } from '../admin/recorded-definitions.js';
 import type { RecurringInfo } from '../admin/recurring.js';
 import type { ScheduledState } from '../admin/schedule.js';
 import type { WebhookInfo } from '../admin/webhook.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { GroupInfo } from '../consumers/group-info.js';
 import type { ImportInfo } from '../imports/import-types.js';

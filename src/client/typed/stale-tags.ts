@@ -1,11 +1,12 @@
 /** Finds the tags of a changed copy that were derived from its original's data. All other tags are the caller's. */
 import { isDeepStrictEqual } from 'node:util';
+import { nameOf } from '../options/tag-terms.js';
+import type { TagValues } from '../options/tag-types.js';
 import { warnOnce } from '../options/warnings.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Origin } from '../produce/typed-copy.js';
-import { nameOf } from './derived-tags.js';
 import { DRAFTS, type OriginalDraft, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
-import { type TagValues, tagsOf } from './tag-values.js';
+import { tagsOf } from './tag-values.js';
 
 type Input = EventInput & Origin & { readonly params?: unknown };
 

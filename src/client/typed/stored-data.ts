@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { decodePayload, encodePayload } from '../../wire/index.js';
+import { isPlain } from '../options/plain-values.js';
 import { type StandardSchema, validate } from './standard-schema.js';
 
 export interface StoredData {
@@ -61,15 +62,6 @@ function isTakenFrom(output: unknown, input: unknown): boolean {
   if (!isPlain(output) || !isPlain(input)) return false;
   for (const key in output) if (!isTakenFrom(output[key], input[key])) return false;
   return true;
-}
-
-export function isJsonValue(value: unknown): boolean {
-  if (Array.isArray(value) || isPlain(value)) return Object.values(value).every(isJsonValue);
-  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
-}
-
-export function isPlain(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
 function hasInstance(value: unknown): boolean {

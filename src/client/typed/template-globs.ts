@@ -1,8 +1,9 @@
 import { invalidArgument } from '../../base/index.js';
 import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, SUBTREE_KEYS } from '../../event/index.js';
+import type { TagValues } from '../options/tag-types.js';
 import { warnOfTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
-import { type TagValues, tagsOf } from './tag-values.js';
+import { tagsOf } from './tag-values.js';
 
 /** The parameter names of a set of definitions, and whether using any other name is an error. */
 interface Vocabulary {

@@ -11,8 +11,9 @@ import {
   VERSION_KEY,
 } from '../../event/index.js';
 import { TRACE_CONTEXT } from '../../wire/index.js';
-import type { ClientContext } from '../connection/retry-state.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { Metadata } from '../options/metadata.js';
+import { nameOf } from '../options/tag-terms.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { FormAppend } from '../produce/event-form.js';
 import { type EventInput, toNewEvents } from '../produce/event-input.js';
@@ -21,7 +22,6 @@ import type { Receipt } from '../produce/receipt.js';
 import { eventsOfReceipt } from '../produce/receipt-events.js';
 import type { Event } from '../read/event.js';
 import { checkConditions } from './condition-checks.js';
-import { nameOf } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { TagCoverage } from './migration/tag-coverage.js';
 

@@ -1,11 +1,11 @@
 import { LIMITS } from '../../base/index.js';
+import type { NamedTagValues, TagNameOf } from '../options/tag-types.js';
 import type { TypedQuery } from '../produce/typed-query.js';
 import { type Event, plainMetadataOf } from '../read/event.js';
 import type { FilterOptions } from '../read/filter-options.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
 import type { CheckedGlob, EventSchemas } from './event-types.js';
-import type { NamedTagValues, TagNameOf } from './tag-values.js';
 
 /**
  * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events

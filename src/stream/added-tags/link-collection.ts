@@ -1,7 +1,7 @@
 import type { Event } from '../../event/index.js';
 import { type LinkHeader, linkHeaderOf } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { decodeLinks, type Links, withAdded } from '../event-index/links/links.js';
+import { decodeLinks, type Links, withAdded } from '../event-index/index.js';
 
 /** Holds the encoded links of a whole log, for an offline tool that can read the log only from its start. */
 export class LinkCollection {

@@ -1,10 +1,15 @@
 import { runSliced } from '../../async/index.js';
 import { LIMITS, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { retryIfOvertaken } from '../base/stream-group.js';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
+import { type EventIndex, Search } from '../event-index/index.js';
 import { selected } from '../lookup/selected.js';
-import type { Stream } from '../stream.js';
-import { indexAfter, stepBytesOf, type UntaggedRequest } from './untagged-events.js';
+import { indexAfter, stepBytesOf, type UntaggedRequest, untaggedEvents } from './untagged-events.js';
+
+interface SampledStream {
+  readonly group: StreamGroup;
+  readonly index: EventIndex;
+}
 
 interface SampleRequest extends Omit<UntaggedRequest, 'limit' | 'wastedBytesMax'> {
   /** Adds the query's oldest and newest events, whose tags may have outdated values. */
@@ -18,10 +23,13 @@ interface Sample {
 }
 
 /** Returns a page of a query's events without a tag. Its cost does not depend on the length of the log. */
-export function sampleTag(stream: Stream, request: SampleRequest): Promise<Sample> {
-  return retryIfOvertaken(stream.group, async () => {
+export function sampleTag(stream: SampledStream, request: SampleRequest): Promise<Sample> {
+  const { group, index } = stream;
+  return retryIfOvertaken(group, async () => {
     const limits = { limit: LIMITS.untaggedEvents, wastedBytesMax: LIMITS.tagSearchBytes };
-    const page = (await canSearch(stream, request)) ? await stream.untagged({ ...limits, ...request }) : undefined;
+    const page = (await canSearch(stream, request))
+      ? await untaggedEvents(group, index, { ...limits, ...request })
+      : undefined;
     const found = [...(page?.events ?? [])];
     for (const backwards of request.withEnds ? [false, true] : [])
       if (bytesOf(found) < LIMITS.readChunkBytes) found.push(...(await eventsAtEnd(stream, request, backwards)));
@@ -32,18 +40,24 @@ export function sampleTag(stream: Stream, request: SampleRequest): Promise<Sampl
 }
 
 /** False if a search would scan many records, because the index is not converted yet or cannot be written. */
-async function canSearch({ group, index }: Stream, { afterCounter, slices }: SampleRequest): Promise<boolean> {
+async function canSearch({ group, index }: SampledStream, { afterCounter, slices }: SampleRequest): Promise<boolean> {
   const to = group.state.appliedIndex;
   const unconverted = (await index.query(to, (view) => view.unconvertedThrough, slices)) ?? to;
   return unconverted === 0 || index.isShort({ from: await indexAfter(group, afterCounter), to: unconverted });
 }
 
-async function eventsAtEnd(stream: Stream, { query, slices }: SampleRequest, backwards: boolean): Promise<Event[]> {
-  const [limit, afterCounter] = [LIMITS.tagValueSamples, stream.first.firstCounter - 1];
-  const search = stream.search(query, { backwards, afterCounter, limit, slices });
+async function eventsAtEnd(
+  { group, index }: SampledStream,
+  { query, slices }: SampleRequest,
+  backwards: boolean,
+): Promise<Event[]> {
+  const limit = LIMITS.tagValueSamples;
+  const first = firstOf(group);
+  const afterCounter = first.firstCounter - 1;
+  const search = new Search(index, query, { withAddedTags: true, backwards, afterCounter, limit, slices });
   const events: Event[] = [];
-  let to: number = stream.state.appliedIndex;
-  let from = stream.first.index + 1;
+  let to: number = group.state.machine.appliedIndex;
+  let from = first.index + 1;
   for (let readBytes = 0; from <= to && readBytes < LIMITS.tagSearchBytes; ) {
     const found = await search.next(logIndex(from), logIndex(to));
     const matches = await runSliced(slices, selected(found, query, afterCounter));

@@ -4,9 +4,7 @@ import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf
 import { linkCommand } from '../../machine/stream/index.js';
 import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.js';
 import type { Eraser } from '../erasure/eraser.js';
-import { type EventIndex, FORWARDABLE } from '../event-index/index.js';
-import { eventsAt } from '../event-index/links/events-at.js';
-import { encodeLinks, type Links } from '../event-index/links/links.js';
+import { type EventIndex, encodeLinks, eventsAt, FORWARDABLE, type Links } from '../event-index/index.js';
 
 export interface TagAddition {
   readonly id: EventId;

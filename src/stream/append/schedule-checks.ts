@@ -1,7 +1,7 @@
 import { type FlotillaError, invalidArgument } from '../../base/index.js';
 import { dueTimesIn } from '../../event/index.js';
 import type { PackedBody } from '../../wire/index.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 
 /** Returns an error if the batch has an event that would expire before it is due. */
 export function maxAgeRejection(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {

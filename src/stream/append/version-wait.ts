@@ -9,7 +9,7 @@ import {
 } from '../../operations/index.js';
 import type { PackedBody } from '../../wire/index.js';
 import type { BatchOptions } from '../base/ports.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 
 const POLL_MS = 20;
 /**

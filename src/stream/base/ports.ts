@@ -3,22 +3,14 @@ import type { ActorId, GroupId, LogIndex, Work } from '../../base/index.js';
 import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../../machine/stream/index.js';
-import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../../raft-group/index.js';
+import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.js';
 import type { EventJson, LogRecord, PackedBody } from '../../wire/index.js';
-import type { IndexFolder } from '../event-index/tree/folder.js';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {
   readonly commitIndex: LogIndex;
   /** Reads the records `from` to `to`, inclusive, up to `maxBytes`. Returns at least one record. */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]>;
-}
-
-/** The stored log of a stream. */
-export interface StreamLog extends GroupLog {
-  readonly indexFolder: IndexFolder;
-  /** Absent if this storage cannot rewrite records. Erased events then stay hidden. */
-  readonly purge?: StoredPurge | undefined;
 }
 
 /** Removes erased data from a replica's files, apart from its index. Each call can be repeated after a failure. */
@@ -74,11 +66,6 @@ export interface CausedEvent {
   readonly type: string | undefined;
   /** UTC milliseconds. */
   readonly timestampMs: number;
-}
-
-/** The storage of a node's Raft groups, any of which may belong to a stream. */
-export interface StreamStorage extends Storage {
-  group(id: GroupId): StreamLog;
 }
 
 /** The event count and id range of one namespace in a part of a log. */

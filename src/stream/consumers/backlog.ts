@@ -11,7 +11,7 @@ import {
 import type { Clock } from '../../raft-group/index.js';
 import { firstOf } from '../base/stream-group.js';
 import type { GroupFilter } from '../lookup/due-copies.js';
-import { groupFilter, openFilter } from '../lookup/selected.js';
+import { groupFilter, openFilter } from './group-filters.js';
 import { withOutcome } from './ledger-filter.js';
 import { parkedNamespaces } from './parked.js';
 import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from './tally.js';

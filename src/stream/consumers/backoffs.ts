@@ -1,6 +1,6 @@
 import type { Event } from '../../event/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
-import type { GroupShare } from './group-memory.js';
+import type { GroupShare } from './group-share.js';
 import type { OpenEvent } from './open-event.js';
 
 /**

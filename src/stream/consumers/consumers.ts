@@ -20,7 +20,7 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog.js';

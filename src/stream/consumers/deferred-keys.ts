@@ -4,7 +4,7 @@ import { type ConsumerGroup, hashedName, isHashed, type NamespaceCursor } from '
 import { sha256Hex } from '../../wire/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
-import { keyFilter, openFilter } from '../lookup/selected.js';
+import { keyFilter, openFilter } from './group-filters.js';
 import type { Lanes } from './lanes.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
 

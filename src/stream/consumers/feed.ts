@@ -6,10 +6,11 @@ import { firstOf, indexFrom, isOvertaken } from '../base/stream-group.js';
 import { Search } from '../event-index/index.js';
 import type { GroupFilter } from '../lookup/due-copies.js';
 import { lastCounterOf, type ScannedLog } from '../lookup/log-scan.js';
-import { openFilter, selectedAs, viewed } from '../lookup/selected.js';
+import { selectedAs, viewed } from '../lookup/selected.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { Match, MatchStep } from '../matching/matches.js';
 import type { Subscription } from '../matching/subscription.js';
+import { openFilter } from './group-filters.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
 
 export interface GroupFeedOptions {

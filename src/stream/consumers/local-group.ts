@@ -8,9 +8,10 @@ import {
   rateLimitOf,
 } from '../../machine/stream/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
-import { firstOf, type StreamOptions } from '../base/stream-group.js';
+import { firstOf } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { Backlog } from './backlog.js';
-import { GroupShare } from './group-memory.js';
+import { GroupShare } from './group-share.js';
 import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
 import { RateWindow } from './rate-window.js';

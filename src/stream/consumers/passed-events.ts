@@ -18,7 +18,7 @@ import {
 import type { Clock } from '../../raft-group/index.js';
 import { firstOf } from '../base/stream-group.js';
 import type { GroupFilter } from '../lookup/due-copies.js';
-import { groupFilter } from '../lookup/selected.js';
+import { groupFilter } from './group-filters.js';
 import { withOutcome } from './ledger-filter.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
 

@@ -8,7 +8,7 @@ import type { Backoffs } from './backoffs.js';
 import { DeferredKeys } from './deferred-keys.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import { type FeedWaking, GroupFeed } from './feed.js';
-import type { Demand, GroupShare } from './group-memory.js';
+import type { Demand, GroupShare } from './group-share.js';
 import type { Lanes } from './lanes.js';
 import { EventCopier, type OpenEvent, weightOf } from './open-event.js';
 import type { ProgressCommitter } from './progress-committer.js';

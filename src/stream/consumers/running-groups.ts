@@ -1,6 +1,7 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 import type { Timer } from '../../raft-group/index.js';
-import { firstOf, type StreamOptions } from '../base/stream-group.js';
+import { firstOf } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import type { LocalGroup } from './local-group.js';
 
 /** Keeps a stream's runners up to date, at a cost per commit that does not depend on their number. */

@@ -3,7 +3,7 @@ import { DEFAULT_GLOB, isQuery } from '../../event/index.js';
 import { type Ancestry, type ConsumerGroup, firstUncountedOf, type StoredFilter } from '../../machine/stream/index.js';
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import { firstOf } from '../base/stream-group.js';
-import { openFilter } from '../lookup/selected.js';
+import { openFilter } from './group-filters.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
 /** The unsettled events that retention is about to remove, read in advance so that the filter can be applied. */

@@ -4,7 +4,7 @@ import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { PurgePacing, StoredPurge } from '../base/ports.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 import { BlankCheck } from './blank-check.js';
 import { findErasedLinks } from './erased-links.js';

@@ -1,7 +1,7 @@
 import { CounterSet } from '../../base/index.js';
 import type { Event, Query } from '../../event/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { decodeLinks, withAdded } from '../event-index/links/links.js';
+import { decodeLinks, withAdded } from '../event-index/index.js';
 
 /** Collects the events to which the tags of one query were added. */
 export class SelectedTags {

@@ -4,6 +4,8 @@ export { EventIndex } from './event-index.js';
 export { FORMS, type IndexFormat, type Span } from './keys/posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';
 export { hasTagNamed } from './keys/tag-names.js';
+export { eventsAt } from './links/events-at.js';
+export { decodeLinks, encodeLinks, type Links, withAdded } from './links/links.js';
 export type { IndexView } from './query/index-view.js';
 export { loadRows } from './query/load.js';
 export { needsIndex, Search, type SearchOptions } from './query/search.js';

@@ -14,7 +14,8 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { UNSLICED } from '../base/ports.js';
-import { firstOf, retryIfOvertaken, type StreamOptions } from '../base/stream-group.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 
 export interface SnapshotSaveOptions {

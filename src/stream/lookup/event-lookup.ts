@@ -11,7 +11,7 @@ import {
 import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../../wire/index.js';
 import { firstOf, type StreamGroup } from '../base/stream-group.js';
 import type { EventIndex } from '../event-index/index.js';
-import { withAdded } from '../event-index/links/links.js';
+import { withAdded } from '../event-index/index.js';
 
 export interface LocatedEvent {
   readonly id: EventId;

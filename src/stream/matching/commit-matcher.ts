@@ -12,8 +12,9 @@ import {
   type Selection,
   selectingEvents,
 } from '../../wire/index.js';
-import { firstOf, type StreamGroup, type StreamOptions } from '../base/stream-group.js';
+import { firstOf, type StreamGroup } from '../base/stream-group.js';
 import type { MatchMemory } from '../context/match-memory.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { FilterTrie } from './filter-trie.js';
 import { Match, SharedBatch } from './matches.js';
 import { Pacer } from './pacer.js';

@@ -10,8 +10,8 @@ import {
   selectingEvents,
 } from '../../wire/index.js';
 import { ValidationQueue } from '../append/validation-queue.js';
-import type { StreamsBudget } from '../base/stream-group.js';
 import type { BufferedBatch } from '../context/listener-buffer.js';
+import type { StreamsBudget } from '../context/stream-options.js';
 
 /** Non-durable events, which the stream's leader delivers to current listeners without storing them. */
 export interface NonDurableBatch {

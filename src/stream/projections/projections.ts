@@ -5,7 +5,7 @@ import {
   projectionCommand,
   projectionNamed,
 } from '../../machine/stream/index.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 
 interface Renewal {
   readonly holder: string;

@@ -2,7 +2,7 @@
 import { FlotillaError } from '../../base/index.js';
 import type { RecurringSchedule, Timing } from '../../machine/stream/index.js';
 import { trustMs } from '../../raft-group/index.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { firstOccurrence } from './occurrences.js';
 
 /** How far a schedule's next time may be off, in either direction, before it counts as stopped. */

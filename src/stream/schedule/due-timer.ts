@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { NEVER_MS } from '../../machine/stream/index.js';
 import type { Deadline } from '../../raft-group/index.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 
 type TimerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'streamObserver' | 'onFatal'>;
 

@@ -22,7 +22,7 @@ import {
 import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
 import type { EventChecks } from '../append/event-checks.js';
-import type { StreamOptions } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
 import { timingRefusalOf } from './cron-dialects.js';
 import { DueTimer } from './due-timer.js';

@@ -13,7 +13,8 @@ import {
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { RetentionHold, StreamOptions } from '../base/stream-group.js';
+import type { RetentionHold } from '../context/observers.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { DueTimer } from './due-timer.js';
 import { hasDueCopy } from './find-due-copy.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../../base/index.js';
 import { parseEventId } from '../../../event/index.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import type { GroupInfo } from '../../consumers/group-info.js';
 import type { GroupOptions } from '../../consumers/group-options.js';
 import { warnOnce } from '../../options/warnings.js';

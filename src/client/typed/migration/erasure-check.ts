@@ -3,7 +3,7 @@ import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index
 import { compileErasureSelector } from '../../../wire/index.js';
 import type { ErasureSelector, MissedEvents } from '../../admin/erasure.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { warnOnce } from '../../options/warnings.js';
 import { type Event, plainEvent } from '../../read/event.js';
 import { filterOf } from '../../read/filter-options.js';

@@ -10,7 +10,7 @@ import {
 } from '../../../event/index.js';
 import { proto } from '../../../wire/index.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import type { EventKind } from '../event-kind.js';
 import { eventsAfter } from './stored-events.js';
 

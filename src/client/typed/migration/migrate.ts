@@ -5,7 +5,7 @@ import { addTags } from '../../admin/added-tags.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import { whenActive } from '../../connection/active-version.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { abortable, signalOf, throwIfAborted } from '../../connection/signals.js';
 import { wordOf } from '../../options/arguments.js';
 import { optionsCheck } from '../../options/option-check.js';

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../base/index.js';
 import type { proto } from '../../../wire/index.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import type { EventKind } from '../event-kind.js';
 import { derivationsOf, hasNewUpcast } from './fingerprints.js';
 import { lacksTag, sampleAfter } from './stored-events.js';

@@ -1,10 +1,11 @@
 import { LIMITS } from '../../../base/index.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { readEach } from '../../connection/resumable-read.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { TagRead, TagReads } from '../../connection/tag-reads.js';
+import { tagsIn } from '../../options/tag-terms.js';
 import { warnOnce } from '../../options/warnings.js';
 import { EventRead } from '../../read/event-read.js';
-import { type TagRead, type TagReads, tagsIn } from '../../read/tag-reads.js';
 
 /**
  * A condition with `after` does not see a tag that an earlier event got after the caller's read. Nothing else makes

@@ -1,13 +1,14 @@
 import { FlotillaError, LIMITS, messageOf } from '../../../base/index.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { resumableRead } from '../../connection/resumable-read.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import { nameOf } from '../../options/tag-terms.js';
+import type { TagValues } from '../../options/tag-types.js';
 import { erasureAdvice } from '../../options/wrong-event.js';
 import type { Event } from '../../read/event.js';
 import { EventRead } from '../../read/event-read.js';
 import type { ReadOptions } from '../../read/read-options.js';
-import { nameOf } from '../derived-tags.js';
 import type { EventKind } from '../event-kind.js';
-import { type TagValues, tagsOf } from '../tag-values.js';
+import { tagsOf } from '../tag-values.js';
 
 /** What a definition makes of a stored event. */
 export type Derived =

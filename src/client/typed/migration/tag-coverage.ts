@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../base/index.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { abortable, pause } from '../../connection/signals.js';
 import type { TagCheck } from '../../produce/event-form.js';
 import type { Event } from '../../read/event.js';

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
 import { eventFromProto, proto } from '../../../wire/index.js';
 import { isTooOld } from '../../connection/active-version.js';
 import { callNode, withRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { type Event, plainEvent } from '../../read/event.js';
 
 /** See proto/flotilla/v1/definition_service.proto. */

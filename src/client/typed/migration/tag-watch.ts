@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
 import type { proto } from '../../../wire/index.js';
-import type { ClientContext } from '../../connection/retry-state.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import { warnOnce } from '../../options/warnings.js';
 import type { Event } from '../../read/event.js';
 import type { ReadStarted } from '../../read/read-options.js';

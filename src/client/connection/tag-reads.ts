@@ -17,11 +17,3 @@ export interface TagReads {
   /** Checks the noted reads now. Returns undefined if there are none, and never rejects. */
   check(): Promise<void> | undefined;
 }
-
-/** Takes a filter, a query item or a list of items. */
-export function tagsIn(terms: unknown): string[] {
-  if (typeof terms !== 'object' || terms === null) return [];
-  if (Array.isArray(terms)) return terms.flatMap(tagsIn);
-  const { tags, anyOf } = terms as Record<string, unknown>;
-  return [tags, tagsIn(anyOf)].flat().filter((tag) => typeof tag === 'string');
-}

@@ -1,21 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import type { GroupMemory } from '../context/group-memory.js';
 import { type OpenEvent, weightOf } from './open-event.js';
-
-/** Tracks the memory used by the unsettled events of a node's consumer groups, or of its webhooks. */
-export class GroupMemory {
-  bytes = 0;
-  /** @internal The memory of unloaded events (see `Backoffs`), which `bytes` excludes. */
-  unloadedBytes = 0;
-  /** One-shot callbacks that run when memory is freed. */
-  readonly waiting = new Set<() => void>();
-
-  changed(bytes: number): void {
-    this.bytes += bytes;
-    if (bytes >= 0 || this.waiting.size === 0) return;
-    for (const wake of this.waiting) wake();
-    this.waiting.clear();
-  }
-}
 
 /**
  * Why a consumer group wants to read events from the log. With `reserve`, it needs its next few events. With `ahead`,

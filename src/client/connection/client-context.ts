@@ -1,0 +1,39 @@
+import type { EmptySelections } from '../../event/index.js';
+import type { ClusterPin } from '../../rpc/index.js';
+import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
+import type { ConnectionPool } from './connection-pool.js';
+import type { Hosts } from './hosts.js';
+import type { IncarnationPin } from './incarnation-pin.js';
+import type { ReadSpreader } from './read-spreader.js';
+import type { RunningWorkers } from './running-workers.js';
+import type { TagReads } from './tag-reads.js';
+
+/** The state shared by all calls of a client. */
+export interface ClientContext {
+  readonly hosts: Hosts;
+  /** Pins the first cluster that the client contacted. Nodes of any other cluster are rejected. */
+  readonly cluster: ClusterPin;
+  /** @internal Its type would pull grpc-js into the published declarations. */
+  readonly pool: ConnectionPool;
+  readonly stream: string;
+  readonly incarnation: IncarnationPin;
+  /** @internal Its type would pull the generated protocol into the published declarations. */
+  readonly spreader: ReadSpreader;
+  readonly followLeader: boolean;
+  readonly compression?: boolean;
+  readonly aggregateCacheBytes?: number;
+  /** @internal */
+  readonly emptySelections?: EmptySelections;
+  readonly deprecated?: DeprecatedClientOptions;
+  /** A call fails after this long without progress. */
+  readonly timeoutMs: number;
+  /** Applies instead of `timeoutMs` if no node has responded yet. */
+  readonly connectTimeoutMs: number;
+  /** Aborted when the client is closed. */
+  readonly closing: AbortSignal;
+  /** @internal Running workers, which `close()` waits for. */
+  readonly workers?: RunningWorkers;
+  /** @internal */
+  readonly tagReads?: TagReads;
+  readonly onConnected: (address: string) => void;
+}

@@ -1,0 +1,14 @@
+import type { NamespacePatterns, OrderRule } from '../../event/index.js';
+import type { proto } from '../../wire/index.js';
+import type { Event } from '../read/event.js';
+
+/** What a consumer group or a projection needs from the definitions of a typed client. */
+export interface FollowedDefinitions {
+  readonly orderKeys: readonly (string | OrderRule)[];
+  /** Undefined if there are more definitions than a request may list. */
+  readonly definitions: proto.WorkerDefinitions | undefined;
+  /** Warns if the stored rules of a consumer group whose order is derived differ from the definitions. */
+  checkOrder(group: string, stored: readonly OrderRule[], filter: NamespacePatterns): void;
+  /** Warns if an event's tags do not order it as its definition specifies. */
+  checkTags(group: string, event: Event): void;
+}

@@ -1,0 +1,178 @@
+import { type ActorId, FlotillaError, LIMITS } from '../../base/index.js';
+import { hasSchedules, NO_PRODUCER, plainLengthOf } from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import {
+  type AppendCommand,
+  appendCommand,
+  type Guard,
+  OutdatedCheck,
+  OutdatedGuard,
+  type UnplacedEvents,
+} from '../../machine/stream/index.js';
+import { FEATURES, type Feature } from '../../operations/index.js';
+import { decompressBody, type PackedBody } from '../../wire/index.js';
+import type { DeferredProgress } from '../base/deferred-progress.js';
+import type { SubmittedBatch } from '../base/ports.js';
+import type { StreamGroup } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
+import { type EventIndex, FORWARDABLE, IndexNotReady, RETRIED } from '../event-index/index.js';
+import { CommandTurns } from './command-turns.js';
+import type { ConditionLookup } from './condition-lookup.js';
+import type { CheckedBatch, EventChecks } from './event-checks.js';
+import type { KeyLookup } from './key-lookup.js';
+import { OvertakenLookups } from './overtaken-lookups.js';
+import { maxAgeRejection } from './schedule-checks.js';
+import { ValidationQueue } from './validation-queue.js';
+import { missingFeature, requireFeature } from './version-wait.js';
+
+type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
+
+interface ValidatedBatch {
+  readonly check: CheckedBatch;
+  readonly unplaced: UnplacedEvents | undefined;
+}
+
+interface AppenderParts {
+  readonly index: EventIndex;
+  readonly conditions: ConditionLookup;
+  readonly keys: KeyLookup;
+  readonly checks: EventChecks;
+  readonly deferred: DeferredProgress;
+}
+
+/** Checks a batch's features, schemas, idempotency key and conditions, and proposes it. */
+export class Appender {
+  private readonly options: StreamOptions;
+  private readonly group: StreamGroup;
+  private readonly index: EventIndex;
+  private readonly conditions: ConditionLookup;
+  private readonly keys: KeyLookup;
+  private readonly checks: EventChecks;
+  private readonly deferred: DeferredProgress;
+  private readonly turns: CommandTurns;
+  private readonly overtaken: OvertakenLookups;
+  private readonly validationQueue = new ValidationQueue();
+  private readonly startedMs: number;
+
+  constructor(options: StreamOptions, parts: AppenderParts) {
+    const { group, clock } = options;
+    this.options = options;
+    this.group = group;
+    this.index = parts.index;
+    this.conditions = parts.conditions;
+    this.keys = parts.keys;
+    this.checks = parts.checks;
+    this.deferred = parts.deferred;
+    this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
+    this.overtaken = new OvertakenLookups(clock);
+    this.startedMs = clock.nowMs();
+  }
+
+  /** See `Stream.checkNonDurable`. */
+  async checkNonDurable(body: PackedBody): Promise<void> {
+    const { writer } = this.group.state.machine.validation ?? {};
+    if (writer !== undefined)
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        `only producer "${writer}" may write to this stream, and only durable events`,
+      );
+    const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
+    const isChecked = !this.validationQueue.isEmpty || this.checks.areNeededFor(body);
+    const { refusal } = isChecked ? await this.validationQueue.run(body.body.byteLength, check) : {};
+    if (refusal !== undefined) throw refusal;
+    if (this.group.role !== 'leader')
+      throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
+  }
+
+  /** Resolves or rejects like `propose`, which may be called again if the log overtakes a check. */
+  append(
+    actor: ActorId,
+    batch: AppendedBatch,
+    propose: (command: AppendCommand) => Promise<Proposed>,
+  ): Promise<Proposed> {
+    const { conditions, body } = batch;
+    if (conditions === undefined || !this.turns.concern(conditions) || this.group.role !== 'leader')
+      return this.checkAndPropose(actor, batch, propose);
+    const events = this.conditions.lastEventsSync(body) ?? [];
+    const bytes = body.body.byteLength;
+    return this.turns.run({ conditions, events, bytes }, () => this.checkAndPropose(actor, batch, propose));
+  }
+
+  private async checkAndPropose(
+    actor: ActorId,
+    batch: AppendedBatch,
+    propose: (command: AppendCommand) => Promise<Proposed>,
+  ): Promise<Proposed> {
+    const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
+    // A client may learn that compression is active before this node does.
+    const sent = this.options.activeVersion.has(FEATURES.compression) ? batch.body : decompressBody(batch.body);
+    if (
+      this.group.role === 'leader' &&
+      this.group.state.machine.settings === undefined &&
+      this.options.initialSettings?.validation
+    )
+      throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
+    const waiter = stamp.producer === 0 ? FORWARDABLE : RETRIED;
+    let guard: Guard | undefined;
+    /** Set after the log has overtaken a lookup. The batch then skips the queue, in which others wait for it. */
+    let overtaken: Partial<ValidatedBatch> | undefined;
+    for (let tries = 1; ; tries++) {
+      const missing = missingFeature(this.options.activeVersion, sent, batch);
+      const validated: Partial<ValidatedBatch> =
+        overtaken ?? (missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {});
+      const { check, unplaced } = validated;
+      const hasPriority = overtaken !== undefined;
+      if (hasPriority) this.overtaken.count++;
+      const body = check?.body ?? sent;
+      try {
+        const claim = key && (await this.keys.claim(key, sent, waiter));
+        if (conditions.length > 0) {
+          const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
+          guard = recent ?? (await this.conditions.lookUp(conditions, guard, waiter));
+        }
+        const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
+        const proposed = propose(
+          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
+        );
+        if (body.count > 0) this.deferred.onAppend();
+        return await proposed;
+      } catch (error) {
+        const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
+        // Leadership moved during a lookup, so the next attempt forwards the batch.
+        const hasYielded = error instanceof IndexNotReady && error.forwardTo !== undefined;
+        if (!(isOutdated || hasYielded) || tries === LIMITS.appendTries) throw error;
+        overtaken = error instanceof OutdatedGuard && guard?.skipsLookup !== true ? validated : undefined;
+      } finally {
+        if (hasPriority) this.overtaken.count--;
+      }
+    }
+  }
+
+  /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
+  private mustQueue(body: PackedBody): boolean {
+    const mustWait =
+      !this.validationQueue.isEmpty || this.isThrottled || this.overtaken.delays(body.count) || hasSchedules(body.body);
+    return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
+  }
+
+  private get isThrottled(): boolean {
+    return this.index.isOverloaded && this.group.role === 'leader';
+  }
+
+  private validateQueued(sent: PackedBody, missing: Feature | undefined): Promise<ValidatedBatch> {
+    const { checks, conditions } = this;
+    const arrivedMs = this.options.clock.nowMs();
+    return this.validationQueue.run(plainLengthOf(sent.body), async () => {
+      if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
+      if (this.isThrottled) await this.index.throttle(arrivedMs);
+      if (this.overtaken.delays(sent.count)) await this.overtaken.giveWay(arrivedMs);
+      const isScheduled = hasSchedules(sent.body);
+      if (isScheduled) await requireFeature(this.options, FEATURES.scheduling, this.startedMs, arrivedMs);
+      const checked = await checks.check(sent);
+      const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
+      const check = refusal === undefined ? checked : { ...checked, refusal };
+      const { body } = check;
+      return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };
+    });
+  }
+}

@@ -1,0 +1,71 @@
+import type { Semaphore, TimeSlicer } from '../../async/index.js';
+import type { Random } from '../../base/index.js';
+import type { InitialSettings } from '../../machine/stream/index.js';
+import type { ActiveVersion } from '../../operations/index.js';
+import type { Clock, Deadlines } from '../../raft-group/index.js';
+import type { WebhookTransport } from '../base/ports.js';
+import type { StreamGroup } from '../base/stream-group.js';
+import type { IndexBudget } from '../event-index/index.js';
+import type { GroupMemory } from './group-memory.js';
+import type { ListenerBuffer } from './listener-buffer.js';
+import type { MatchMemory } from './match-memory.js';
+import type { StreamObserver } from './observers.js';
+import type { StreamLog } from './stream-storage.js';
+
+/** This node's copy of the accounts. An account's permissions never change, so it has them as long as it exists. */
+export interface KnownAccounts {
+  has(accountRef: string): boolean;
+  catchUp(): Promise<unknown>;
+}
+
+/** The resources that all streams of a node share. */
+export interface StreamsBudget {
+  /** Event loop time for consumer groups, conditions and schemas, whose cost depends on the data. */
+  readonly slices: TimeSlicer;
+  readonly index: IndexBudget;
+  readonly groupMemory: GroupMemory;
+  readonly webhookMemory: GroupMemory;
+  /** Limits concurrent log reads for backlog counts. */
+  readonly countingReads: Semaphore;
+  /**
+   * Lets only one segment be purged at a time, which limits the node's purge rate and the disk space for rewritten
+   * segments.
+   */
+  readonly purges: Semaphore;
+  readonly listenerBuffer: ListenerBuffer;
+  /** @internal */
+  readonly matches: MatchMemory;
+}
+
+export interface StreamOptions {
+  /** The stream's Raft group, which must not have been started yet. */
+  readonly group: StreamGroup;
+  readonly stored: StreamLog;
+  readonly clock: Clock;
+  readonly activeVersion: ActiveVersion;
+  readonly deadlines: Deadlines;
+  readonly random: Random;
+  readonly electionTimeoutMs: number;
+  readonly budget: StreamsBudget;
+  /** If absent, this node does not deliver webhooks. */
+  readonly webhooks?: WebhookTransport;
+  /** Settings that the leader applies if the stream has none yet. */
+  readonly initialSettings?: InitialSettings;
+  /** How often the leader checks retention. Default: `LIMITS.retentionCheckMs`. */
+  readonly retentionCheckMs?: number;
+  /** @internal How long a purge waits for further erasures. Default and minimum: `LIMITS.purgeDelayMs`. */
+  readonly purgeDelayMs?: number;
+  /** @internal Set if retention waits for a continuous backup. */
+  readonly backupHold?: () => BackupHold;
+  /** @internal */
+  readonly accounts?: KnownAccounts;
+  readonly streamObserver?: StreamObserver;
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** The end of a stream's backup. Retention keeps the newest `maxBytes` of the events after it. */
+export interface BackupHold {
+  readonly index: number;
+  readonly lastCounter: number;
+  readonly maxBytes: number;
+}
