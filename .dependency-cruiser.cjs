@@ -36,6 +36,38 @@ const LAYERS = [
   'src/base',
 ];
 
+/** The layers inside a folder, from highest to lowest. The files directly in the folder are above all of them. */
+const INNER_LAYERS = {
+  'src/client': [
+    'compat',
+    'typed',
+    'admin',
+    'aggregates',
+    'projections',
+    'consumers',
+    'imports',
+    'produce',
+    'read',
+    'tracing',
+    'connection',
+    'options',
+  ],
+  'src/stream': [
+    'compat',
+    'added-tags',
+    'erasure',
+    'projections',
+    'consumers',
+    'schedule',
+    'matching',
+    'append',
+    'lookup',
+    'context',
+    'event-index',
+    'base',
+  ],
+};
+
 /** Folders in the same layer, which must not import each other. */
 const SIBLINGS = [
   ['src/grpc', 'src/http'],
@@ -94,6 +126,23 @@ const upward = LAYERS.slice(1).map((layer, position) => {
   };
 });
 
+const inner = Object.entries(INNER_LAYERS).flatMap(([folder, layers]) => [
+  ...layers.map((layer, position) => ({
+    name: `no-upward-import-in-${folder.replace('/', '-')}-from-${layer}`,
+    comment: `${folder}/${layer} may import only from the lower layers of ${folder}`,
+    severity: 'error',
+    from: { path: `^${folder}/${layer}/` },
+    to: { path: `^${folder}/`, pathNot: `^${folder}/(${layers.slice(position).join('|')})/` },
+  })),
+  {
+    name: `known-layers-in-${folder.replace('/', '-')}`,
+    comment: `add a new subfolder of ${folder} to INNER_LAYERS`,
+    severity: 'error',
+    from: {},
+    to: { path: `^${folder}/[^/]+/`, pathNot: `^${folder}/(${layers.join('|')})/` },
+  },
+]);
+
 const sideways = SIBLINGS.flatMap((layer) =>
   layer.map((folder) => ({
     name: `no-sideways-import-from-${folder.replace('/', '-')}`,
@@ -115,6 +164,7 @@ const owners = Object.entries(OWNERS).map(([name, folder]) => ({
 module.exports = {
   forbidden: [
     ...upward,
+    ...inner,
     ...sideways,
     ...owners,
     {
@@ -129,7 +179,7 @@ module.exports = {
       comment: 'the tree holds erased events until they are purged; read it through IndexView, which hides them',
       severity: 'error',
       from: { path: PRODUCTION, pathNot: '^src/stream/event-index/' },
-      to: { path: '^src/stream/event-index/', pathNot: '/(index|folder)\\.ts$' },
+      to: { path: '^src/stream/event-index/', pathNot: '/index\\.ts$' },
     },
     {
       name: 'only-tools-load-offline',

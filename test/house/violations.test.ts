@@ -89,11 +89,22 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     "export { parts } from './event-index/tree/index-tree.js';\n",
     'index-tree-stays-inside',
   ],
+  'src/client/read/looks-up.ts': [
+    "export { typed } from '../typed/typed.js';\n",
+    'no-upward-import-in-src-client-from-read',
+  ],
+  'src/stream/base/knows-stream.ts': [
+    "import type { lag } from '../index.js';\nexport type Lag = typeof lag;\n",
+    'no-upward-import-in-src-stream-from-base',
+  ],
+  'src/client/uses-new-folder.ts': ["export { extra } from './extras/extra.js';\n", 'known-layers-in-src-client'],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
 test('the import rules detect each deliberately added violation', async () => {
   const companions = {
     'src/stream/event-index/tree/index-tree.ts': 'export const parts = [];\n',
+    'src/client/typed/typed.ts': 'export const typed = true;\n',
+    'src/client/extras/extra.ts': 'export const extra = true;\n',
     'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
     'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",
