@@ -84,16 +84,16 @@ class Comparison {
   }
 }
 
-export function resolve(shape: Shape, types: Members): Shape {
+function resolve(shape: Shape, types: Members): Shape {
   return typeof shape === 'string' && shape.startsWith('$') ? (types[shape] ?? shape) : shape;
 }
 
-export function variantsOf(shape: Shape, types: Members): Shape[] {
+function variantsOf(shape: Shape, types: Members): Shape[] {
   const resolved = resolve(shape, types);
   return Array.isArray(resolved) ? resolved.flatMap((each) => variantsOf(each, types)) : [shape];
 }
 
-export function isMembers(shape: Shape): shape is Members {
+function isMembers(shape: Shape): shape is Members {
   return typeof shape === 'object' && !Array.isArray(shape);
 }
 
@@ -111,6 +111,6 @@ function primitiveOf(literal: Shape): string | undefined {
     : undefined;
 }
 
-export function labelOf(shape: Shape): string {
+function labelOf(shape: Shape): string {
   return typeof shape === 'string' ? shape : `{ ${Object.keys(shape).join(', ')} }`;
 }

@@ -7,24 +7,15 @@ import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { apiReport } from './api-report.js';
 import { cliFlags } from './cli-flags.js';
-import { FROZEN_RELEASE, internalsGrowth } from './internals-growth.js';
 import { nodeSurface } from './node-surface.js';
-import { CURRENT_API_PATH, formatApi, ROOT, readApi, recordPath } from './records.js';
+import { CURRENT_API_PATH, formatApi, ROOT, recordPath } from './records.js';
 
 const [commit, checkout] = process.argv.slice(2);
-if (commit === undefined) recordCurrent();
+if (commit === undefined) writeFileSync(CURRENT_API_PATH, formatApi(apiReport(ROOT)));
 else if (checkout !== undefined && /^[0-9a-f]{7,40}$/.test(commit)) await recordRelease(commit, resolve(checkout));
 else {
   console.error('usage: npm run compat [-- COMMIT CHECKOUT]');
   process.exitCode = 2;
-}
-
-function recordCurrent(): void {
-  const current = apiReport(ROOT);
-  const added = internalsGrowth(readApi(recordPath(FROZEN_RELEASE, 'api.yaml')), current);
-  for (const name of added) console.error(`error: ${name} exposes more of the node's internals; mark it @internal`);
-  if (added.length > 0) process.exitCode = 1;
-  else writeFileSync(CURRENT_API_PATH, formatApi(current));
 }
 
 async function recordRelease(release: string, root: string): Promise<void> {

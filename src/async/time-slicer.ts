@@ -4,16 +4,16 @@ import { IterationBudget } from './iteration-budget.js';
 
 /** How work waits for something that can take minutes, such as the build of an index. */
 export interface Waiter {
-  /** @internal Aborted when the caller has gone. */
+  /** Aborted when the caller has gone. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * @internal Absent for background work, which waits as long as necessary. A request waits only `briefly`. With
+   * Absent for background work, which waits as long as necessary. A request waits only `briefly`. With
    * `forward`, it does not wait at all if another node can serve it.
    */
   readonly patience?: 'briefly' | 'forward' | undefined;
-  /** @internal The longest wait of a request. Default: `LIMITS.indexWaitMs`. */
+  /** The longest wait of a request. Default: `LIMITS.indexWaitMs`. */
   readonly maxWaitMs?: number | undefined;
-  /** @internal Frees reserved memory, which the work must reserve again after the wait. */
+  /** Frees reserved memory, which the work must reserve again after the wait. */
   unreserve?(): void;
 }
 

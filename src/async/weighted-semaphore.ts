@@ -60,7 +60,6 @@ export class WeightedSemaphore {
     return this.left > 0 && this.waiting.size === 0;
   }
 
-  /** @internal */
   get waiters(): number {
     return this.waiting.size;
   }

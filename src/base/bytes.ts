@@ -77,7 +77,7 @@ export class ByteSink {
     return this.end;
   }
 
-  /** @internal The content and the free space after it, valid until the next write. It costs less than a view. */
+  /** The content and the free space after it, valid until the next write. It costs less than a view. */
   get memory(): Uint8Array<ArrayBuffer> {
     return this.buffer;
   }
@@ -101,7 +101,7 @@ export class ByteSink {
     this.clear();
   }
 
-  /** @internal Replaces a range of the content with the content of `source`. */
+  /** Replaces a range of the content with the content of `source`. */
   replace(start: number, end: number, source: ByteSink): void {
     const growth = source.end - (end - start);
     this.reserve(growth);

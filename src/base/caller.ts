@@ -86,7 +86,7 @@ export interface CallMeter {
   events(count: number): void;
   /** Returns a meter for another call by the same caller. */
   again(): CallMeter;
-  /** @internal The limits that `events` charges. */
+  /** The limits that `events` charges. */
   appendLimits?(): RateLimit[];
 }
 
@@ -101,7 +101,7 @@ export interface Caller {
   readonly accountRef?: string;
   /** When the token or rotated secret expires, in Unix milliseconds. Absent if it does not expire. */
   readonly expiresMs?: number;
-  /** @internal Set for every token except a user's plain login. It is not forwarded with a call. */
+  /** Set for every token except a user's plain login. It is not forwarded with a call. */
   readonly isDelegated?: boolean;
   /** The account's rate limits, which replace the node's per-caller limits. */
   readonly rateLimits?: readonly RateLimit[];

@@ -130,12 +130,11 @@ export class Cluster {
     return this.names.entries.get(name.toLowerCase());
   }
 
-  /** @internal */
   get backups(): Backups {
     return this.group.state.machine.backups;
   }
 
-  /** @internal The end of a stream's continuous backup at `url`. If that is empty, the end of its newest backup. */
+  /** The end of a stream's continuous backup at `url`. If that is empty, the end of its newest backup. */
   backupPosition(group: GroupId, url: string): BackupPosition | undefined {
     const { backups } = this;
     const [uploaded, copied] = [backups.uploaded[group], backups.copied[group]];
@@ -143,7 +142,7 @@ export class Cluster {
     return (uploaded?.index ?? -1) > (copied?.index ?? -1) ? uploaded : copied;
   }
 
-  /** @internal Leader only. Rejects like `execute`. */
+  /** Leader only. Rejects like `execute`. */
   async changeBackups(change: BackupChange): Promise<void> {
     await this.group.execute(clusterCommand('backup', this.group.self, change));
   }

@@ -16,7 +16,7 @@ export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCa
   readonly erasureGeneration?: number | undefined;
   /** Fails with POSITION_REMOVED if retention has removed the event with this counter. */
   readonly retainedFrom?: number | undefined;
-  /** @internal See CommandTurn in proto/flotilla/v1/event.proto. */
+  /** See CommandTurn in proto/flotilla/v1/event.proto. */
   readonly turn?: { readonly commandId: number; readonly durationMs: number; readonly patienceMs: number } | undefined;
 }
 

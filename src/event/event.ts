@@ -75,7 +75,7 @@ export interface NewEvent extends EventAttributes, Schedule {
   readonly parentId?: EventId | undefined;
   /** A set: order and repetitions are not stored. */
   readonly tags?: readonly string[] | undefined;
-  /** @internal When the event happened, in Unix milliseconds. It can be 0 or negative. */
+  /** When the event happened, in Unix milliseconds. It can be 0 or negative. */
   readonly occurredAt?: number | undefined;
 }
 
@@ -88,7 +88,7 @@ export interface Event extends Required<Omit<NewEvent, keyof Schedule | 'tags' |
   readonly timestampMs: number;
   /** The delivery time of a scheduled event, in Unix milliseconds. */
   readonly deliverAt?: number | undefined;
-  /** @internal As it is stored. Use `occurredMsOf` for the time that readers see. */
+  /** As it is stored. Use `occurredMsOf` for the time that readers see. */
   readonly occurredAt?: number | undefined;
 }
 

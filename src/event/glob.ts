@@ -9,9 +9,9 @@ export interface NamespaceFilter {
   readonly prefixes: readonly string[];
   /** If set, only these exact namespaces can match. */
   readonly names?: readonly string[] | undefined;
-  /** @internal If set, every matching namespace matches one of these globs. */
+  /** If set, every matching namespace matches one of these globs. */
   readonly globs?: readonly string[] | undefined;
-  /** @internal Read it with `globListsOf`. */
+  /** Read it with `globListsOf`. */
   globLists?(): (readonly string[])[];
   matches(namespace: string): boolean;
 }

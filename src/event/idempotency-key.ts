@@ -33,14 +33,14 @@ export const KEY_BODY_BYTES = DIGEST_OFFSET + 4;
 export interface HashedKey {
   /** The first bytes of the SHA-256 of the account and the key. */
   readonly hash: Uint8Array;
-  /** @internal Other hashes under which the same key may be stored. */
+  /** Other hashes under which the same key may be stored. */
   readonly aliases?: readonly Uint8Array[] | undefined;
   /**
    * A log index that precedes the first attempt, if the caller reported that attempt's age. The append then fails if
    * the stream may have forgotten the attempt.
    */
   readonly bornAfter?: LogIndex | undefined;
-  /** @internal The producer's replacement for the digest of the events. */
+  /** The producer's replacement for the digest of the events. */
   readonly digest?: number | undefined;
 }
 

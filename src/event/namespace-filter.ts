@@ -116,7 +116,7 @@ function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literal
 }
 
 /**
- * @internal Every namespace of the filter matches a glob in each of the lists, apart from leading dots and the case of
+ * Every namespace of the filter matches a glob in each of the lists, apart from leading dots and the case of
  * components without digits.
  */
 export function globListsOf({ globLists, globs, prefixes }: NamespaceFilter): (readonly string[])[] {

@@ -32,7 +32,7 @@ export interface Command {
   readonly isUnconditional?: boolean;
   /** Whether a leader with a full disk accepts this command, unlike others of its kind. A majority must have space. */
   readonly isTakenUnderPressure?: boolean;
-  /** @internal Whether it holds only a consumer group's progress, which a leader that is low on space accepts. */
+  /** Whether it holds only a consumer group's progress, which a leader that is low on space accepts. */
   readonly isProgress?: boolean;
   /** Overrides the record's log time, in UTC milliseconds. Defaults to the time of the append. */
   readonly appendedMs?: number;

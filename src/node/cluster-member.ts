@@ -54,7 +54,7 @@ export interface ClusterMemberOptions
   > {
   readonly self: Member;
   readonly founded: Founded;
-  /** @internal The number of nodes that a restored cluster should reach, or 0. */
+  /** The number of nodes that a restored cluster should reach, or 0. */
   readonly restoredNodes?: number;
   readonly versions: SupportedVersions;
   /** Keeps reporting the cluster's members to starting nodes. */
@@ -217,7 +217,7 @@ export class ClusterMember {
     return [`no leader is known for these streams: ${named.join(', ')}${more}`];
   }
 
-  /** @internal Whether the cluster was restored, and some of its nodes have yet to join. */
+  /** Whether the cluster was restored, and some of its nodes have yet to join. */
   get awaitsNodes(): boolean {
     return this.members.length < (this.options.restoredNodes ?? 0);
   }

@@ -13,11 +13,11 @@ export type {
   Receipt,
   /** @deprecated Use the client of `open()`. */
   Service,
-} from '../service/index.js';
+} from './compat/service/index.js';
 export {
   /** @deprecated Use the client of `open()`. */
   unrestricted,
-} from '../service/index.js';
+} from './compat/service/index.js';
 export type {
   /** @deprecated Use `open()` and its options. */
   Logging,

@@ -18,7 +18,7 @@ export interface NodeSecurity {
   /** Secures outgoing connections. */
   readonly channel: ChannelSecurity;
   readonly tokens: TokenKeys;
-  /** @internal Of every trusted CA, so that a connection string from the time of a key rotation outlasts it. */
+  /** Of every trusted CA, so that a connection string from the time of a key rotation outlasts it. */
   readonly fingerprints: readonly string[];
   /**
    * Issues a new node certificate and reloads the operator's certificate, for new connections. If the operator's

@@ -26,7 +26,6 @@ export type RunningNode = Pick<
   NodeSupervisor,
   'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
 > & {
-  /** @internal */
   readonly isDiskHanging?: boolean;
 };
 
@@ -96,7 +95,6 @@ export class NodeSupervisor {
     });
   }
 
-  /** @internal */
   get isDiskHanging(): boolean {
     return this.parts.diskMonitor.hang !== undefined;
   }

@@ -137,25 +137,25 @@ export class Members {
     return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
   }
 
-  /** @internal Whether this replica has yet to apply {@link catchUpIndex}. False for a voter without a leader. */
+  /** Whether this replica has yet to apply {@link catchUpIndex}. False for a voter without a leader. */
   get isCatchingUp(): boolean {
     const { core, state } = this.parts;
     return state.appliedIndex < this.catchUpIndex && core.role !== 'leader' && (!this.votes || this.isParticipating);
   }
 
-  /** @internal Whether this replica has rejected a record because its disk is full. */
+  /** Whether this replica has rejected a record because its disk is full. */
   get isBlockedByDisk(): boolean {
     return this.parts.core.isBlockedByDisk;
   }
 
-  /** @internal Whether a local read could miss a write that this node has acknowledged. */
+  /** Whether a local read could miss a write that this node has acknowledged. */
   get lacksRelayedWrite(): boolean {
     const { core } = this.parts;
     return core.commitIndex < this.relayedIndex && core.role !== 'leader';
   }
 
   /**
-   * @internal Call this before relaying the result of a write at `index`. A replica that has nearly caught up gets time
+   * Call this before relaying the result of a write at `index`. A replica that has nearly caught up gets time
    * to commit it, because it would otherwise stay one write behind a steady caller and never serve.
    */
   async observeRelayedWrite(index: LogIndex): Promise<void> {

@@ -193,7 +193,7 @@ export interface ReplicaQuarantine {
 }
 
 export interface RestoredGroup extends NewGroup {
-  /** @internal If set, the records are also indexed, and must only be appended. */
+  /** If set, the records are also indexed, and must only be appended. */
   readonly indexFormat?: 2 | 3;
 }
 
@@ -275,7 +275,7 @@ export interface Clock {
   readonly isExact?: boolean | undefined;
   /** A separate clock for retries, schedules and retention, which a test can advance without disturbing Raft. */
   readonly streamClock?: Clock | undefined;
-  /** @internal Whether the event loop has had little time to spare recently. Absent if the time is simulated. */
+  /** Whether the event loop has had little time to spare recently. Absent if the time is simulated. */
   readonly isBusy?: (() => boolean) | undefined;
   /** Monotonic time in milliseconds, for measuring timeouts. */
   nowMs(): number;

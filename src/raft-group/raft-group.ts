@@ -34,7 +34,7 @@ export interface GroupListener {
   turned?(): void;
   /** Called on the leader after the nodes' clocks were compared. */
   clocksCompared?(): void;
-  /** @internal Called before a leadership transfer, which waits for the returned promise. It must resolve soon. */
+  /** Called before a leadership transfer, which waits for the returned promise. It must resolve soon. */
   yielding?(): Promise<unknown> | undefined;
   /** Called when this replica stops. */
   stopped?(): void;
@@ -261,7 +261,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return records instanceof Promise ? records.then((read) => redaction.apply(read)) : redaction.apply(records);
   }
 
-  /** @internal Returns a committed record if it is cached and holds no hidden event. */
+  /** Returns a committed record if it is cached and holds no hidden event. */
   cachedRecordAt(index: LogIndex): LogRecord | undefined {
     const { log, core } = this.parts;
     const redaction = this.redaction();
@@ -287,7 +287,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.committed.reached(index, signal);
   }
 
-  /** @internal Throws if this replica has stopped, or its disk is too full to store the next commit. */
+  /** Throws if this replica has stopped, or its disk is too full to store the next commit. */
   requireFurtherCommits(): void {
     this.parts.committed.requireReachable(logIndex(this.commitIndex + 1));
   }
@@ -295,7 +295,6 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   /**
    * Call this before waiting for a commit or serving the local state. For the next election timeout, a follower then
    * learns of commits within milliseconds instead of a heartbeat interval.
-   * @internal
    */
   expectCommits(): void {
     const { core, clock, inbox } = this.parts;
@@ -331,19 +330,19 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.roles.changed(signal);
   }
 
-  /** @internal Describes why this leader has no disk space for a record. Undefined if it has. */
+  /** Describes why this leader has no disk space for a record. Undefined if it has. */
   diskShortage(need: SpaceNeed): string | undefined {
     const shortage = this.core.diskShortage(need);
     return shortage && DISK_SHORTAGES[shortage];
   }
 
-  /** @internal Throws DISK_NEARLY_FULL if this leader has no disk space for a record. */
+  /** Throws DISK_NEARLY_FULL if this leader has no disk space for a record. */
   requireSpace(need: SpaceNeed): void {
     const shortage = this.diskShortage(need);
     if (shortage !== undefined) throw diskNearlyFull(shortage);
   }
 
-  /** @internal When a proposal was last refused for lack of disk space. */
+  /** When a proposal was last refused for lack of disk space. */
   get diskRefusalMs(): number {
     return this.proposer.diskRefusalMs;
   }
@@ -408,18 +407,18 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     inbox.post(() => core.diskPressureChanged(level, clock.nowMs()));
   }
 
-  /** @internal While set, this replica leads only if no other is fit to. */
+  /** While set, this replica leads only if no other is fit to. */
   avoidLeading(avoids: boolean): void {
     const { core, clock, inbox } = this.parts;
     inbox.post(() => core.avoidLeading(avoids, clock.nowMs()));
   }
 
-  /** @internal Whether this replica takes no part in its Raft group, because the disk hangs. */
+  /** Whether this replica takes no part in its Raft group, because the disk hangs. */
   get isWithdrawn(): boolean {
     return this.core.isWithdrawn;
   }
 
-  /** @internal Withdraws this replica if `healthyPeers` form a quorum, and otherwise lets it take part again. */
+  /** Withdraws this replica if `healthyPeers` form a quorum, and otherwise lets it take part again. */
   withdrawFor(healthyPeers: ReadonlySet<ActorId>): void {
     const { core, clock, inbox } = this.parts;
     inbox.post(() => core.withdrawFor(healthyPeers, clock.nowMs()));

@@ -310,12 +310,11 @@ export class RaftCore {
     if (level !== 'full') server.hasRejectedEvents = false;
   }
 
-  /** @internal */
   get isFitToLead(): boolean {
     return this.server.isFitToLead;
   }
 
-  /** @internal While set, this server leads only if no other is fit to. Wakes the leader, which must learn of it. */
+  /** While set, this server leads only if no other is fit to. Wakes the leader, which must learn of it. */
   avoidLeading(avoids: boolean, nowMs: number): void {
     this.observe(nowMs);
     const { server, leading } = this;
@@ -324,17 +323,16 @@ export class RaftCore {
     else wakeLeader(server, leading);
   }
 
-  /** @internal Whether this follower's log cannot grow until its disk has space, while the others may continue. */
+  /** Whether this follower's log cannot grow until its disk has space, while the others may continue. */
   get isBlockedByDisk(): boolean {
     return this.server.hasRejectedEvents && this.role !== 'leader';
   }
 
-  /** @internal */
   get isWithdrawn(): boolean {
     return this.server.isWithdrawn;
   }
 
-  /** @internal See {@link withdrawFor}. */
+  /** See {@link withdrawFor}. */
   withdrawFor(healthyPeers: ReadonlySet<ActorId>, nowMs: number): void {
     this.observe(nowMs);
     withdrawFor(this.server, healthyPeers);
@@ -345,7 +343,6 @@ export class RaftCore {
     return eventRejection(this.server, need);
   }
 
-  /** @internal */
   diskShortage(need: SpaceNeed): ReturnType<typeof diskShortage> {
     return diskShortage(this.server, need);
   }

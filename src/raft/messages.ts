@@ -60,7 +60,7 @@ export interface AppendResult {
   readonly hintTerm: Term;
   /** Set if nobody on the sender's node waits for new entries (passive-followers.ts). Default: false. */
   readonly passive?: boolean;
-  /** @internal The number of committed entries up to `index` that a learner has not applied. The driver adds it. */
+  /** The number of committed entries up to `index` that a learner has not applied. The driver adds it. */
   readonly unapplied?: number;
 }
 

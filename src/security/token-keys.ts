@@ -21,7 +21,6 @@ export class TokenKeys {
    */
   private readonly newest: KeyObject;
   private readonly all: readonly KeyObject[];
-  /** @internal */
   readonly cursors: CursorCipher;
 
   /** Signs with the first key, but accepts tokens of any key to allow key rotation. */

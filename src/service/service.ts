@@ -46,13 +46,11 @@ export interface ServiceOptions {
   readonly metrics: Metrics;
   readonly space: DiskSpace;
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
-  /** @internal */
   readonly quarantinedCopies?: QuarantinedCopies;
   /** Returns the current state on each call. */
   readonly view: () => ClusterView;
-  /** @internal A cheaper `view`, for code that runs on every request. */
+  /** A cheaper `view`, for code that runs on every request. */
   readonly versionView?: VersionView;
-  /** @internal */
   readonly clientEndpoint?: (forwardedHost?: string) => Endpoint;
   readonly fetchNodeStatus: FetchNodeStatus;
   readonly reports: NodeReports;
@@ -80,31 +78,25 @@ export class Service {
   readonly cluster: ClusterUseCases;
   readonly backups: BackupUseCases;
   readonly catalogueBackup: CatalogueBackup;
-  /** @internal */
   readonly backupProgress: BackupProgress;
-  /** @internal */
   readonly replicaLogs: ReplicaLogs;
   readonly restores: RestoreUseCases;
   readonly groups: GroupUseCases;
   readonly channels: ChannelUseCases;
-  /** @internal */
   readonly definitions: DefinitionUseCases;
-  /** @internal */
   readonly imports: ImportUseCases;
   readonly webhooks: WebhookUseCases;
   readonly schedule: ScheduleUseCases;
-  /** @internal */
   readonly recurring: RecurringUseCases;
   readonly projections: ProjectionUseCases;
   readonly aggregates: AggregateUseCases;
-  /** @internal */
   readonly tags: TagUseCases;
   readonly erasures: ErasureUseCases;
   /** Handles calls forwarded by other nodes. */
   readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
   readonly access: AccessUseCases;
-  /** @internal How clients reach the cluster. */
+  /** How clients reach the cluster. */
   readonly clientEndpoint: ((forwardedHost?: string) => Endpoint) | undefined;
   readonly tokens: TokenUseCases;
   readonly status: StatusUseCases;

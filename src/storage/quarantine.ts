@@ -141,7 +141,7 @@ export class Quarantine implements ReplicaQuarantine {
     });
   }
 
-  /** @internal Like {@link deleteCopies}, for the deleted streams from which a stream was restored. */
+  /** Like {@link deleteCopies}, for the deleted streams from which a stream was restored. */
   deleteAncestorCopies(ancestors: DeletedAncestors): Promise<AncestorCopies> {
     const { settings, groupsPath, stores } = this.options;
     return this.deleting(() => {
@@ -152,7 +152,7 @@ export class Quarantine implements ReplicaQuarantine {
     });
   }
 
-  /** @internal Like {@link deleteCopies}, for a replica that has moved to another node. Cheap to repeat. */
+  /** Like {@link deleteCopies}, for a replica that has moved to another node. Cheap to repeat. */
   async deleteFormerCopies(replica: Omit<ErasedReplica, 'isVoter'>): Promise<string[]> {
     const { group, through } = replica;
     if (through <= (this.cleared.get(group) ?? 0)) return [];

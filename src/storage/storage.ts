@@ -101,7 +101,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private failure: FlotillaError | undefined;
   private closed = false;
 
-  /** @internal Use {@link openStorage}. */
+  /** Use {@link openStorage}. */
   constructor({
     directory,
     clock,
@@ -166,7 +166,6 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     });
   }
 
-  /** @internal */
   async openGroups(): Promise<void> {
     const names = await cleanGroupsDirectory(this.settings, this.directory.groupsPath);
     const corrupt = await this.quarantine.load(names);
@@ -389,7 +388,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     if (this.failure !== undefined && this.failure !== failure) throw this.failure;
   }
 
-  /** @internal Closes without waiting for writes. */
+  /** Closes without waiting for writes. */
   async abandon(): Promise<void> {
     const scrubbed = this.scrubber.stop();
     await Promise.allSettled([...this.changes, this.quarantine.close()]);

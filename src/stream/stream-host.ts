@@ -29,11 +29,8 @@ export interface StreamHostOptions {
 export interface HostedStream
   extends OwnOptions,
     Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs' | 'webhooks'> {
-  /** @internal */
   readonly purgeDelayMs?: number;
-  /** @internal */
   readonly backupHold?: () => BackupHold;
-  /** @internal */
   readonly accounts?: KnownAccounts;
 }
 

@@ -87,21 +87,16 @@ export class Stream {
   readonly group: StreamGroup;
   /** Lets tail reads wait for new commits. */
   readonly commitWaiters: CommitWaiters;
-  /** @internal */
   readonly matcher: CommitMatcher;
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
-  /** @internal */
   readonly checkpoints: CheckpointCommitter;
-  /** @internal */
   readonly deferred: DeferredProgress;
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
-  /** @internal */
   readonly tagger: Tagger;
-  /** @internal */
   readonly retention: Pick<Retention, 'preview'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
@@ -112,7 +107,6 @@ export class Stream {
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
-  /** @internal */
   readonly recurring: RecurringSchedules;
   /** The listeners for non-durable events on this node. */
   readonly listeners: Pick<Listeners, 'with' | 'deliver'>;
@@ -278,7 +272,7 @@ export class Stream {
     );
   }
 
-  /** @internal Changes an import atomically with a batch, which may be empty. Must be called on the leader. */
+  /** Changes an import atomically with a batch, which may be empty. Must be called on the leader. */
   appendToImport(actor: ActorId, step: ProposedImportStep, body: PackedBody): Promise<Proposed> {
     return this.appender.append(actor, { body }, (command) => this.group.propose(withImportStep(command, step)));
   }
@@ -303,7 +297,6 @@ export class Stream {
     await this.group.execute(settingsCommand(this.group.self, { changes, validation, onlyFirst: false }));
   }
 
-  /** @internal */
   async checkValidation(validation: ValidationChanges): Promise<void> {
     checkValidationChanges(validation, 'schemas');
     await this.checks.checkSchemas(validation, 'schemas');
@@ -337,7 +330,7 @@ export class Stream {
     });
   }
 
-  /** @internal See {@link untaggedEvents}. */
+  /** See {@link untaggedEvents}. */
   untagged(request: UntaggedRequest): Promise<UntaggedPage> {
     return untaggedEvents(this.group, this.index, request);
   }

@@ -1903,11 +1903,10 @@ types:
     identity?: $Identity
     token?: [ string, { (): { returns: [ string, { Promise<0>: string } ] } } ]
   $AccessUseCases:
-    (class): "true"
     apiKey: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: $ApiKey } } }
     apiKeys: { (): { arg0: $Caller, returns: { Promise<0>: { Array<0>: $ApiKey } } } }
     changePassword: { (): { arg0: $Caller, arg1: $ChangedPassword, arg2: string, returns: { Promise<0>: void } } }
-    createApiKey: { (): { arg0: $Caller, arg1: $NewApiKey_2, returns: { Promise<0>: $CreatedApiKey } } }
+    createApiKey: { (): { arg0: $Caller, arg1: $NewApiKey_2, returns: { Promise<0>: { apiKey: $ApiKey, secret: string } } } }
     createUser: { (): { arg0: $Caller, arg1: $NewUser, returns: { Promise<0>: $User } } }
     deleteUser: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: void } } }
     removeAccount: { (): { arg0: $Caller, arg1: $RevocationRequest, returns: { Promise<0>: $Revocation_2 } } }
@@ -1955,7 +1954,6 @@ types:
     name: string
     stream: string
   $ActivityUseCases:
-    (class): "true"
     get: { (): { arg0: $Caller, returns: { Promise<0>: $ClusterActivity } } }
   $Address:
     host: string
@@ -2037,7 +2035,6 @@ types:
     lastIndex: number
     state: Uint8Array
   $AggregateUseCases:
-    (class): "true"
     discardSnapshots: { (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     saveSnapshot:
       {
@@ -2059,7 +2056,6 @@ types:
     previous?: { Array<0>: { hash: string, untilMs: number } }
     rateLimits?: { Array<0>: $RateLimit }
   $AppendAdmission:
-    (class): "true"
     drain: { (): { arg0: $FlotillaError, returns: { Promise<0>: void } } }
     passOn: { (): { arg0: $NewBatch, returns: $RelayedBatch } }
     propose: { (): { arg0: $Caller, arg1: internal, arg2: $SubmittedBatch, returns: { Promise<0>: $Proposed } } }
@@ -2109,7 +2105,6 @@ types:
     idempotencyKey?: string
     signal?: AbortSignal
   $AppendWindow:
-    (class): "true"
     limit: number
     requireRoom: { (): { arg0: unknown, returns: void } }
     track: { (): { arg0: unknown, arg1: number, arg2: { Promise<0>: generic }, returns: { Promise<0>: generic } } }
@@ -2117,10 +2112,6 @@ types:
   $AttemptReport:
     attempt: $WebhookAttempt_2
     pausedFor?: string
-  $AttemptsRequest:
-    limit?: number
-    name: string
-    stream: string
   $BackupAllOptions:
     catalogue?: $CatalogueCopy
     directory: string
@@ -2204,19 +2195,6 @@ types:
     skippedCounters?: number
     stream: string
     takenAt: string
-  $BackupUseCases:
-    (class): "true"
-    readLog:
-      {
-        ():
-          {
-            arg0: $Caller,
-            arg1: $LogRequest,
-            arg2: { (of): $Sink, <0>: $LogPart_2 },
-            arg3: AbortSignal,
-            returns: { Promise<0>: void }
-          }
-      }
   $BalanceOptions:
     dryRun?: boolean
   $BatchContent:
@@ -2244,7 +2222,6 @@ types:
     incarnation?: string
     stream: string
   $CatalogueBackup:
-    (class): "true"
     read: { (): { arg0: $Caller, returns: { Promise<0>: $CatalogueCopy } } }
   $CatalogueCopy:
     accounts: { apiKeys: { Array<0>: object }, users: { Array<0>: object } }
@@ -2296,7 +2273,6 @@ types:
     name: string
     stream: string
   $ChannelUseCases:
-    (class): "true"
     create: { (): { arg0: $Caller, arg1: $NewChannel, arg2?: AbortSignal, returns: { Promise<0>: $Channel_2 } } }
     delete: { (): { arg0: $Caller, arg1: $ChannelName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list:
@@ -2372,12 +2348,19 @@ types:
     clusterId: string
     nodes: { Array<0>: $NodeStatus_2 }
   $ClusterUseCases:
-    (class): "true"
     activeVersion: { (): { arg0: $Caller, returns: { Promise<0>: number } } }
     balance: { (): { arg0: $Caller, arg1?: { dryRun?: boolean }, returns: { Promise<0>: { Array<0>: $StreamMove_2 } } } }
     drain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: { Array<0>: string } } } }
     endDrain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: void } } }
-    form: { (): { arg0: $Caller, arg1: { Array<0>: string }, returns: { Promise<0>: $Founding } } }
+    form:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { Array<0>: string },
+            returns: { Promise<0>: { clusterId: string, membership: $Configuration } }
+          }
+      }
     hasLetGo:
       {
         ():
@@ -2398,7 +2381,7 @@ types:
     signal?: AbortSignal
   $ConditionTerms:
     after?: $EventId
-    anyOf?: { Array<0>: $QueryItem_2 }
+    anyOf?: { Array<0>: $QueryItem_3 }
     erasureGeneration?: number
     exclude?: { Array<0>: string }
     globs: { Array<0>: string }
@@ -2535,9 +2518,6 @@ types:
     replicas?: number
     settings?: $InitialSettings
     stream: string
-  $CreatedApiKey:
-    apiKey: $ApiKey
-    secret: string
   $CreatedEvent:
     contentType?: string
     data: generic
@@ -2569,9 +2549,6 @@ types:
     redelivered: number
     settings: $GroupSettings
     skipped: number
-  $CreatedToken:
-    expiresMs: number
-    token: string
   $DatabaseEntry:
     bytes: Uint8Array
     index: number
@@ -2584,9 +2561,6 @@ types:
     writeBufferBytes: number
   $DatabaseReader:
     get: { (): { arg0: number, returns: { Promise<0>: [ Uint8Array, undefined ] } } }
-  $DeleteProjectionRequest:
-    name: string
-    stream: string
   $Delivery:
     (class): "true"
     acknowledge: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
@@ -2620,7 +2594,6 @@ types:
   $DiagnosticsRequest:
     stalledAfterMs?: number
   $DiagnosticsUseCases:
-    (class): "true"
     diagnose: { (): { arg0: $Caller, arg1?: $DiagnosticsRequest, returns: { Promise<0>: $Diagnostics } } }
     report: { (): { arg0: $Caller, arg1?: $DiagnosticsRequest, returns: { Promise<0>: $NodeReport } } }
   $Disk:
@@ -2675,7 +2648,7 @@ types:
     eventBytes: number
     lastId: $EventId
   $EncodedSink:
-    format: $EventFormat
+    format: [ '"cloud-events"', '"json"', '"ndjson"', '"protobuf"', '"sse"' ]
     send: { (): { arg0: $EncodedEvents, returns: [ undefined, { Promise<0>: void } ] } }
   $EntityScope: [ $TagNames, string ]
   $EraseOptions:
@@ -2708,9 +2681,6 @@ types:
     purged: { (): { arg0?: $PurgedOptions, returns: { Promise<0>: void } } }
     reason: string
     time: [ Date, undefined ]
-  $ErasureResponse:
-    erasure: $Erasure_2
-    incarnation: string
   $ErasureSelector:
     anyOf?: { Array<0>: $QueryItem }
     exclude?: [ string, { Array<0>: string } ]
@@ -2724,11 +2694,16 @@ types:
     types?: { Array<0>: string }
     where?: [ string, { Array<0>: string } ]
   $ErasureUseCases:
-    (class): "true"
-    erase: { (): { arg0: $Caller, arg1: $EraseRequest, returns: { Promise<0>: $ErasureResponse } } }
+    erase: { (): { arg0: $Caller, arg1: $EraseRequest, returns: { Promise<0>: { erasure: $Erasure_2, incarnation: string } } } }
     export:
       {
-        (): { arg0: $Caller, arg1: $ExportErasuresRequest, arg2?: AbortSignal, returns: { Promise<0>: $ExportErasuresResponse } }
+        ():
+          {
+            arg0: $Caller,
+            arg1: { from: number, incarnation: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $ExportErasuresResponse }
+          }
       }
     list:
       {
@@ -2742,7 +2717,13 @@ types:
       }
     progress:
       {
-        (): { arg0: $Caller, arg1: $ProgressRequest, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $ReplicaPurge_2 } } }
+        ():
+          {
+            arg0: $Caller,
+            arg1: { incarnation?: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: { Array<0>: $ReplicaPurge_2 } }
+          }
       }
   $Erasure_2:
     account: string
@@ -2815,7 +2796,6 @@ types:
             returns: { (of): $EventDefinitions, <0>: generic, <1>: generic }
           }
       }
-  $EventFormat: [ '"cloud-events"', '"json"', '"ndjson"', '"protobuf"', '"sse"' ]
   $EventId:
     actor: number
     counter: number
@@ -2857,14 +2837,28 @@ types:
   $EventSchemas:
     "[key]": { (of): $StandardSchema, <0>: unknown, <1>: unknown }
   $EventUseCases:
-    (class): "true"
     append: { (): { arg0: $Caller, arg1: $NewBatch, returns: { Promise<0>: $Receipt_2 } } }
     findReceipt:
       {
-        (): { arg0: $Caller, arg1: $FindReceiptRequest, arg2?: AbortSignal, returns: { Promise<0>: [ $Receipt_2, undefined ] } }
+        ():
+          {
+            arg0: $Caller,
+            arg1: { idempotencyKey: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: [ $Receipt_2, undefined ] }
+          }
       }
-    get: { (): { arg0: $Caller, arg1: $GetRequest, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
-    openProducer: { (): { arg0: $Caller, arg1: $ProducerName, returns: { Promise<0>: $OpenedAs } } }
+    get:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { id: string, incarnation?: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $Event_2 }
+          }
+      }
+    openProducer: { (): { arg0: $Caller, arg1: { name: string, stream: string }, returns: { Promise<0>: $OpenedAs } } }
     produce: { (): { arg0: $Caller, arg1: $ProducerStream, returns: { Promise<0>: void } } }
     publish: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: { Promise<0>: number } } }
     read: { (): { arg0: $Caller, arg1: $ReadRequest, arg2?: AbortSignal, returns: { AsyncIterable<0>: $ReadPart } } }
@@ -2880,23 +2874,19 @@ types:
           }
       }
   $Event_2:
-    contentType: string
+    contentType: [ string, undefined ]
     data: Uint8Array
     deliverAt?: number
     id: $EventId
-    metadata: { Map<0>: string, Map<1>: string }
+    metadata: [ undefined, { Map<0>: string, Map<1>: string } ]
     namespace: string
-    parentId: $EventId
+    parentId: [ $EventId, undefined ]
     tags?: { Array<0>: string }
     timestampMs: number
-    type: string
+    type: [ string, undefined ]
   $ExpectedLast:
     id: [ "null", string ]
     namespace: string
-  $ExportErasuresRequest:
-    from: number
-    incarnation: string
-    stream: string
   $ExportErasuresResponse:
     deltas: { Array<0>: number }
     incarnation: string
@@ -2907,15 +2897,10 @@ types:
     expiredThrough?: number
     incarnation: string
     ranges: { Array<0>: { Tuple<0>: number, Tuple<1>: number } }
-  $FailureReport:
-    eventId: string
-    isMismatch: boolean
-    message: string
-    through: string
   $FileOptions:
     isJournal?: boolean
   $Filter:
-    anyOf: { Array<0>: $QueryItem_3 }
+    anyOf: { Array<0>: $FilterItem }
     exclude: { Array<0>: string }
     globs: { Array<0>: string }
     ignoreCase: boolean
@@ -2924,6 +2909,12 @@ types:
     templates: { Array<0>: string }
     types: { Array<0>: string }
     where: { Array<0>: string }
+  $FilterItem:
+    globs: { Array<0>: string }
+    subtrees: { Array<0>: string }
+    tags: { Array<0>: string }
+    templates: { Array<0>: string }
+    types: { Array<0>: string }
   $FilterOptions:
     anyOf?: { Array<0>: $QueryItem }
     exclude?: [ string, { Array<0>: string } ]
@@ -2945,9 +2936,6 @@ types:
     templates?: { Array<0>: string }
     types?: { Array<0>: string }
     where?: { Array<0>: string }
-  $FindReceiptRequest:
-    idempotencyKey: string
-    stream: string
   $Finding:
     check: string
     command: string
@@ -3255,17 +3243,6 @@ types:
     - $Event
     - $EventInput
     - { (of): $TypedEvent, <0>: string, <1>: unknown }
-  $Founding:
-    clusterId: string
-    membership: $Configuration
-  $GetProjectionRequest:
-    name: string
-    stream: string
-    waitFor: string
-  $GetRequest:
-    id: string
-    incarnation?: string
-    stream: string
   $Grant:
     actions:
       {
@@ -3295,10 +3272,6 @@ types:
     type?: [ string, { Array<0>: string } ]
     types?: { Array<0>: string }
     where?: [ string, { Array<0>: string } ]
-  $GroupChanges_2:
-    name: string
-    settings: $NewGroupSettings
-    stream: string
   $GroupInfo:
     ackTimeoutMs: number
     acknowledged: number
@@ -3407,10 +3380,6 @@ types:
   $GroupRateLimit:
     max: number
     perMs: number
-  $GroupReset:
-    name: string
-    start: $GroupStart_2
-    stream: string
   $GroupSettings:
     ackTimeoutMs: number
     backoffMaxMs: number
@@ -3433,8 +3402,16 @@ types:
     - { after: $EventId, incarnation?: string }
     - { sinceMs: number }
   $GroupUseCases:
-    (class): "true"
-    change: { (): { arg0: $Caller, arg1: $GroupChanges_2, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
+    change:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { name: string, settings: $NewGroupSettings, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $GroupInfo_2 }
+          }
+      }
     consume: { (): { arg0: $Caller, arg1: $MemberStream, returns: { Promise<0>: void } } }
     create: { (): { arg0: $Caller, arg1: $NewGroup, arg2?: AbortSignal, returns: { Promise<0>: $CreatedGroup } } }
     delete: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
@@ -3466,7 +3443,16 @@ types:
           }
       }
     replay: { (): { arg0: $Caller, arg1: $UnparkRequest, arg2?: AbortSignal, returns: { Promise<0>: number } } }
-    reset: { (): { arg0: $Caller, arg1: $GroupReset, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
+    reset:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { name: string, start: $GroupStart_2, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $GroupInfo_2 }
+          }
+      }
     resume: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
     settle:
       {
@@ -3492,9 +3478,6 @@ types:
   $HardState:
     term: number
     vote: [ number, undefined ]
-  $HashedKey:
-    bornAfter?: number
-    hash: Uint8Array
   $HistoryStream:
     bytes: number
     clusterId: string
@@ -3619,7 +3602,7 @@ types:
     lastError: string
     namespace: string
     nextTryMs: number
-    state: $JobState
+    state: [ '"declined"', '"retrying"', '"running"', '"waiting"' ]
     type: string
   $JobSelection:
     ids?: { Array<0>: string }
@@ -3628,9 +3611,7 @@ types:
     ids: { Array<0>: string }
     name: string
     stream: string
-  $JobState: [ '"declined"', '"retrying"', '"running"', '"waiting"' ]
   $JobUseCases:
-    (class): "true"
     list: { (): { arg0: $Caller, arg1: $JobsRequest, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $Job } } } }
     park: { (): { arg0: $Caller, arg1: $JobSelection_2, arg2?: AbortSignal, returns: { Promise<0>: number } } }
     retry: { (): { arg0: $Caller, arg1: $JobSelection_2, arg2?: AbortSignal, returns: { Promise<0>: number } } }
@@ -3653,8 +3634,6 @@ types:
     erasures: { Array<0>: $Erasure_2 }
     incarnation: string
     more: boolean
-  $ListProjectionsRequest:
-    stream: string
   $Loadable:
     load: { (): { returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
   $Loaded:
@@ -3696,10 +3675,6 @@ types:
       }
     - { kind: '"checkpoint"', piece: Uint8Array }
     - { kind: '"records"', records: { Array<0>: Uint8Array } }
-  $LogPosition:
-    checksum: number
-    index: number
-    term: number
   $LogRecord:
     bytes: Uint8Array
     checksum: number
@@ -3753,7 +3728,7 @@ types:
     term: number
     timeMs: number
   $LogRequest:
-    after?: $LogPosition
+    after?: { checksum: number, index: number, term: number }
     incarnation?: string
     stream: string
   $LogStart:
@@ -3898,11 +3873,6 @@ types:
     after?: string
     limit?: number
     signal?: AbortSignal
-  $NamespacesRequest:
-    after?: string
-    glob?: string
-    limit?: number
-    stream: string
   $Network:
     address: string
     prefix: number
@@ -4000,14 +3970,13 @@ types:
     instance: string
   $NodeReport:
     actorId: number
-    clocks: { Array<0>: $PeerClock }
+    clocks: { Array<0>: { actorId: number, skewMs: number } }
     clusterId: string
     findings: { Array<0>: $Finding }
     highestVersion: number
     linkedActorIds: { Array<0>: number }
     replicas: { Array<0>: $ReplicaReport }
     version: string
-  $NodeRole: [ '"candidate"', '"follower"', '"leader"', '"learner"', '"unknown"' ]
   $NodeStatus:
     actorId: number
     address: string
@@ -4037,21 +4006,21 @@ types:
     ledStreams: number
     quarantinedReplicas: { Array<0>: $QuarantinedReplica_2 }
     reachable: boolean
-    role: $NodeRole
+    role: [ '"candidate"', '"follower"', '"leader"', '"learner"', '"unknown"' ]
     storedBytes: number
     streams: number
     term: number
     version: string
   $NonDurableEvent:
-    contentType: string
+    contentType: [ string, undefined ]
     data: Uint8Array
     deliverAt?: number
-    metadata: { Map<0>: string, Map<1>: string }
+    metadata: [ undefined, { Map<0>: string, Map<1>: string } ]
     namespace: string
-    parentId: $EventId
+    parentId: [ $EventId, undefined ]
     tags?: { Array<0>: string }
     timestampMs: number
-    type: string
+    type: [ string, undefined ]
   $NonDurableEventJson:
     contentType?: string
     data?: string
@@ -4068,9 +4037,6 @@ types:
   $NonDurableRequest:
     content: $BatchContent
     stream: string
-  $NumberedBatch:
-    batch: [ $FlotillaError, $NewBatch ]
-    requestId: string
   $NumberedSettlement:
     acknowledged: { Array<0>: number }
     batch: [ $NewBatch, undefined ]
@@ -4187,9 +4153,6 @@ types:
     group: string
     limit?: number
     stream: string
-  $PeerClock:
-    actorId: number
-    skewMs: number
   $Permission:
     actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ] }
     groups?: { Array<0>: string }
@@ -4239,9 +4202,6 @@ types:
         (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
       }
     writable: boolean
-  $ProducerName:
-    name: string
-    stream: string
   $ProducerStamp:
     bornAfter?: number
     epoch: number
@@ -4251,11 +4211,15 @@ types:
     answer: { (): { arg0: $ProduceAnswer, returns: [ undefined, { Promise<0>: void } ] } }
     receive:
       {
-        (): { arg0: { (): { arg0: $NumberedBatch, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
+        ():
+          {
+            arg0:
+              {
+                (): { arg0: { batch: [ $FlotillaError, $NewBatch ], requestId: string }, returns: [ undefined, { Promise<0>: void } ] }
+              },
+            returns: { Promise<0>: void }
+          }
       }
-  $ProgressRequest:
-    incarnation?: string
-    stream: string
   $Projection:
     (class): "true"
     create: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
@@ -4372,26 +4336,52 @@ types:
     name: string
     pending: [ '""', '"create"', '"rebuild"', '"seek"' ]
   $ProjectionUseCases:
-    (class): "true"
     acquire:
       {
         (): { arg0: $Caller, arg1: $AcquireProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } }
       }
-    delete: { (): { arg0: $Caller, arg1: $DeleteProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    delete: { (): { arg0: $Caller, arg1: { name: string, stream: string }, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list:
       {
         ():
           {
             arg0: $Caller,
-            arg1: $ListProjectionsRequest,
+            arg1: { stream: string },
             arg2?: AbortSignal,
             returns: { Promise<0>: { Array<0>: $ProjectionStatus } }
           }
       }
     reset: { (): { arg0: $Caller, arg1: $ResetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
-    setFilter: { (): { arg0: $Caller, arg1: $SetProjectionFilterRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
-    show: { (): { arg0: $Caller, arg1: $GetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } } }
-    skip: { (): { arg0: $Caller, arg1: $SkipProjectionEventRequest, arg2?: AbortSignal, returns: { Promise<0>: string } } }
+    setFilter:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { filter: [ $Filter, undefined ], name: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: void }
+          }
+      }
+    show:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { name: string, stream: string, waitFor: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $ProjectionStatus }
+          }
+      }
+    skip:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { eventId: string, name: string, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: string }
+          }
+      }
     update:
       {
         (): { arg0: $Caller, arg1: $UpdateProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } }
@@ -4438,11 +4428,11 @@ types:
     templates?: { Array<0>: string }
     types?: { Array<0>: string }
   $QueryItem_3:
-    globs: { Array<0>: string }
-    subtrees: { Array<0>: string }
-    tags: { Array<0>: string }
-    templates: { Array<0>: string }
-    types: { Array<0>: string }
+    globs?: { Array<0>: string }
+    subtrees?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    types?: { Array<0>: string }
   $RateLimit:
     action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ]
     amount: number
@@ -4642,7 +4632,6 @@ types:
     principal: string
     request: unknown
   $RelayedCalls:
-    (class): "true"
     answer: { (): { arg0: $InboundRelay, returns: { Promise<0>: void } } }
     answerTo: { (): { arg0: string, arg1: $RelayHandler, returns: void } }
     ask: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3?: AbortSignal, returns: { Promise<0>: unknown } } }
@@ -4690,11 +4679,6 @@ types:
     leaderActorId: number
     term: number
     voters: { Array<0>: number }
-  $Replica_2:
-    actorId: number
-    lag: number
-    leader: boolean
-    voter: boolean
   $ResetProjectionRequest:
     allowPartial: boolean
     filter: [ $FilterTerms, undefined ]
@@ -4772,7 +4756,6 @@ types:
     skipErasure?: string
     sourceStream?: string
   $RestoreUseCases:
-    (class): "true"
     restoreLog: { (): { arg0: $Caller, arg1: $CopySource, arg2: AbortSignal, returns: { Promise<0>: $CatalogueEntry } } }
   $Restored:
     backup: $BackupSummary
@@ -4881,10 +4864,6 @@ types:
     events: number
     firstId: string
     runningMs: number
-  $RunningBatch_2:
-    events: number
-    firstId: string
-    runningMs: number
   $RunningNode:
     actor: number
     address: string
@@ -4915,10 +4894,18 @@ types:
     limit?: number
     stream: string
   $ScheduleUseCases:
-    (class): "true"
     cancel: { (): { arg0: $Caller, arg1: $CancelRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list: { (): { arg0: $Caller, arg1: $ScheduleRequest, arg2?: AbortSignal, returns: { Promise<0>: $ScheduledPage } } }
-    show: { (): { arg0: $Caller, arg1: $CancelRequest, arg2?: AbortSignal, returns: { Promise<0>: $ScheduledState } } }
+    show:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: $CancelRequest,
+            arg2?: AbortSignal,
+            returns: { Promise<0>: [ '"cancelled"', '"due"', '"pending"' ] }
+          }
+      }
   $ScheduledOptions:
     glob?: [ string, { Array<0>: string } ]
     limit?: number
@@ -4930,7 +4917,6 @@ types:
     events: { Array<0>: $Event_2 }
     next: [ string, undefined ]
     total: [ number, undefined ]
-  $ScheduledState: [ '"cancelled"', '"due"', '"pending"' ]
   $SchemaIssue:
     message: string
     path?: { Array<0>: [ number, string, symbol, { key: $PropertyKey } ] }
@@ -5021,12 +5007,24 @@ types:
     short?: string
     summary: string
   $Service:
-    (class): "true"
     access: $AccessUseCases
     activity: $ActivityUseCases
     admission: $AppendAdmission
     aggregates: $AggregateUseCases
-    backups: $BackupUseCases
+    backups:
+      {
+        readLog:
+          {
+            ():
+              {
+                arg0: $Caller,
+                arg1: $LogRequest,
+                arg2: { (of): $Sink, <0>: $LogPart_2 },
+                arg3: AbortSignal,
+                returns: { Promise<0>: void }
+              }
+          }
+      }
     catalogueBackup: $CatalogueBackup
     channels: $ChannelUseCases
     cluster: $ClusterUseCases
@@ -5039,15 +5037,11 @@ types:
     relayedCalls: $RelayedCalls
     restores: $RestoreUseCases
     schedule: $ScheduleUseCases
-    status: $StatusUseCases
+    status: { write: { (): { arg0: $Caller, arg1: $WriteRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } } }
     streams: $StreamUseCases
     tokens: $TokenUseCases
     traces: $TraceUseCases
     webhooks: $WebhookUseCases
-  $SetProjectionFilterRequest:
-    filter: [ $Filter, undefined ]
-    name: string
-    stream: string
   $SetStreamOptions:
     dryRun?: boolean
     signal?: AbortSignal
@@ -5069,10 +5063,6 @@ types:
     encoded?: $EncodedSink
     send: { (): { arg0: generic, returns: [ undefined, { Promise<0>: void } ] } }
     whenOpen?: { (): { returns: [ undefined, { Promise<0>: void } ] } }
-  $SkipProjectionEventRequest:
-    eventId: string
-    name: string
-    stream: string
   $SnapshotOptions:
     deserialize?: { (): { arg0: unknown, returns: generic } }
     every?: number
@@ -5083,9 +5073,6 @@ types:
     found: [ $AggregateSnapshot, undefined ]
     generation?: number
     maySave: boolean
-  $SnapshotUsage:
-    bytes: number
-    maxBytes: number
   $StandardSchema:
     ~standard:
       {
@@ -5113,9 +5100,6 @@ types:
     data: { "[key]": unknown }
     topic: string
     type: string
-  $StatusUseCases:
-    (class): "true"
-    write: { (): { arg0: $Caller, arg1: $WriteRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
   $StoppedNodeAddress:
     actor: number
     dataDir: string
@@ -5126,7 +5110,7 @@ types:
     closed: { Promise<0>: void }
     connect: { (): { arg0?: $ConnectOptions, returns: internal } }
   $StoredFilter:
-    anyOf?: { Array<0>: $QueryItem_2 }
+    anyOf?: { Array<0>: $QueryItem_3 }
     exclude: { Array<0>: string }
     globs: { Array<0>: string }
     ignoreCase: boolean
@@ -5188,9 +5172,9 @@ types:
     logTimeMs: number
     name: string
     nextCounter: number
-    replicas: { Array<0>: $Replica_2 }
+    replicas: { Array<0>: { actorId: number, lag: number, leader: boolean, voter: boolean } }
     settings: $StreamSettings_2
-    snapshots: [ $SnapshotUsage, undefined ]
+    snapshots: [ undefined, { bytes: number, maxBytes: number } ]
     storedBytes: number
     validation: [ $Validation, undefined ]
   $StreamLoss:
@@ -5211,8 +5195,6 @@ types:
     leader: number
     stream: string
     to: { Array<0>: number }
-  $StreamName:
-    stream: string
   $StreamSettings:
     deadLetters: boolean
     maxAgeMs: [ "null", number ]
@@ -5233,7 +5215,6 @@ types:
     incarnation: string
     name: string
   $StreamUseCases:
-    (class): "true"
     change: { (): { arg0: $Caller, arg1: $StreamChange, arg2?: AbortSignal, returns: { Promise<0>: $StreamInfo_2 } } }
     create: { (): { arg0: $Caller, arg1: $CreateStreamRequest, returns: { Promise<0>: $StreamSummary_2 } } }
     delete: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: void } } }
@@ -5243,17 +5224,17 @@ types:
         ():
           {
             arg0: $Caller,
-            arg1: $NamespacesRequest,
+            arg1: { after?: string, glob?: string, limit?: number, stream: string },
             arg2: AbortSignal,
             returns: { AsyncGenerator<0>: { Array<0>: $NamespaceSummary_2 } }
           }
       }
-    show: { (): { arg0: $Caller, arg1: $StreamName, arg2?: AbortSignal, returns: { Promise<0>: $StreamInfo_2 } } }
+    show: { (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: $StreamInfo_2 } } }
   $SubmittedBatch:
     body: $PackedBody
     conditions?: { Array<0>: $AppendCondition }
     isOwn?: boolean
-    key?: $HashedKey
+    key?: { bornAfter?: number, hash: Uint8Array }
     receivedBy?: number
     stamp?: $ProducerStamp
     takenInBy?: number
@@ -5335,8 +5316,10 @@ types:
     signal?: AbortSignal
     user?: string
   $TokenUseCases:
-    (class): "true"
-    createToken: { (): { arg0: $Caller, arg1: $NewToken_2, arg2: string, returns: { Promise<0>: $CreatedToken } } }
+    createToken:
+      {
+        (): { arg0: $Caller, arg1: $NewToken_2, arg2: string, returns: { Promise<0>: { expiresMs: number, token: string } } }
+      }
   $Trace:
     events: { Array<0>: $TracedEvent }
     root: $TracedEvent
@@ -5346,9 +5329,6 @@ types:
     limit?: number
     signal?: AbortSignal
     up?: boolean
-  $TracePart:
-    events: { Array<0>: $TracedEvent_2 }
-    truncated: boolean
   $TraceRequest:
     depth?: number
     id: string
@@ -5357,8 +5337,16 @@ types:
     stream: string
     up?: boolean
   $TraceUseCases:
-    (class): "true"
-    trace: { (): { arg0: $Caller, arg1: $TraceRequest, arg2: AbortSignal, returns: { AsyncGenerator<0>: $TracePart } } }
+    trace:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: $TraceRequest,
+            arg2: AbortSignal,
+            returns: { AsyncGenerator<0>: { events: { Array<0>: $TracedEvent_2 }, truncated: boolean } }
+          }
+      }
   $TracedEvent:
     children: { Array<0>: $TracedEvent }
     depth: number
@@ -5371,9 +5359,9 @@ types:
     depth: number
     id: $EventId
     namespace: string
-    parentId: $EventId
+    parentId: [ $EventId, undefined ]
     timestampMs: number
-    type: string
+    type: [ string, undefined ]
   $TypedClient:
     (class): "true"
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
@@ -5934,10 +5922,10 @@ types:
     tags?: { Array<0>: string }
     type?: string
   $UpdateProjectionRequest:
-    batch?: $RunningBatch_2
+    batch?: { events: number, firstId: string, runningMs: number }
     commit: [ $CheckpointCommit, undefined ]
     epoch: number
-    failure?: $FailureReport
+    failure?: { eventId: string, isMismatch: boolean, message: string, through: string }
     instance: string
     name: string
     release: boolean
@@ -6073,10 +6061,6 @@ types:
     uniqueIds?: boolean
     url?: string
     where?: [ string, { Array<0>: string } ]
-  $WebhookChanges_2:
-    name: string
-    settings: $WebhookSettings
-    stream: string
   $WebhookInfo:
     acknowledged: number
     anyOf?: { Array<0>: $QueryItem }
@@ -6187,18 +6171,26 @@ types:
     uniqueIds?: boolean
     url?: string
   $WebhookUseCases:
-    (class): "true"
     attempts:
       {
         ():
           {
             arg0: $Caller,
-            arg1: $AttemptsRequest,
+            arg1: { limit?: number, name: string, stream: string },
             arg2?: AbortSignal,
             returns: { Promise<0>: { Array<0>: $WebhookAttempt_2 } }
           }
       }
-    change: { (): { arg0: $Caller, arg1: $WebhookChanges_2, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
+    change:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { name: string, settings: $WebhookSettings, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $WebhookInfo_2 }
+          }
+      }
     create: { (): { arg0: $Caller, arg1: $NewWebhook, arg2?: AbortSignal, returns: { Promise<0>: $WebhookWithSecret } } }
     delete: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list:

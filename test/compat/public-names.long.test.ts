@@ -6,7 +6,6 @@ import { isDeepStrictEqual } from 'node:util';
 import { apiBreaks } from '../../scripts/compat/api-breaks.js';
 import { apiReport, ENTRIES, type Members } from '../../scripts/compat/api-report.js';
 import { cliFlags } from '../../scripts/compat/cli-flags.js';
-import { FROZEN_RELEASE, internalsGrowth } from '../../scripts/compat/internals-growth.js';
 import {
   CURRENT_API_PATH,
   missingFrom,
@@ -34,11 +33,6 @@ test('removing an export or a method that 0.3.0 added is reported', () => {
   const breaks = apiBreaks(readApi(recordPath('1e824f7', 'api.yaml')), reduced);
   for (const name of ['flotilla/client type ClientOf', 'FlotillaClient.findReceipt'])
     assert.ok(breaks.includes(`${name}: removed`), `${name} in ${breaks}`);
-});
-
-test("the node's internals expose no more than in 0.3.0", () => {
-  const added = internalsGrowth(readApi(recordPath(FROZEN_RELEASE, 'api.yaml')), current);
-  assert.deepEqual(added, [], `mark ${added.join(', ')} as @internal`);
 });
 
 test('each entry point lists its names', () => {

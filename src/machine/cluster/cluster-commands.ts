@@ -39,7 +39,7 @@ export interface ClusterState extends Accounts {
   readonly streams: readonly CatalogueEntry[];
   /** The Raft group id of the next stream. Lower ids are never reused. */
   readonly nextGroup: GroupId;
-  /** @internal The members that ever had a replica of the last deleted streams. Requires cluster version 7. */
+  /** The members that ever had a replica of the last deleted streams. Requires cluster version 7. */
   readonly deleted?: readonly { readonly incarnation: string; readonly holders: readonly ActorId[] }[];
   /** Unreachable members that limited the last rebalancing, which runs again when one of them returns. */
   readonly awaited?: readonly ActorId[];
@@ -109,7 +109,6 @@ export interface ClusterContents {
   readonly user: User;
   readonly 'user-password': NewPassword;
   readonly 'user-deleted': AccountName;
-  /** @internal */
   readonly backup: BackupChange;
 }
 

@@ -86,7 +86,7 @@ export class ClusterMachine implements StateMachine {
     return this.current;
   }
 
-  /** @internal Not part of `state`, because it changes after every upload, and that would run all reconcilers. */
+  /** Not part of `state`, because it changes after every upload, and that would run all reconcilers. */
   get backups(): Backups {
     return this.knownBackups ?? NO_BACKUPS;
   }

@@ -21,7 +21,6 @@ export interface FilterOrigin {
   /**
    * Whether callers without `manage` may add namespaces. Stored from cluster version 6. Earlier releases ignore it and
    * apply their own rules, so it does not raise the version that a backup requires.
-   * @internal
    */
   readonly grows?: boolean;
 }

@@ -210,7 +210,7 @@ export interface AppendCommand extends Command {
   readonly progress: Progress | undefined;
   /** An update of the schedule, which takes effect atomically with the batch. */
   readonly schedule: EncodedScheduleUpdate | undefined;
-  /** @internal The cursor of an import, which takes effect atomically with the batch. */
+  /** The cursor of an import, which takes effect atomically with the batch. */
   readonly importStep?: ProposedImportStep;
   /** Whether the stream itself generated the events, rather than a producer. */
   readonly isOwn: boolean;

@@ -23,7 +23,6 @@ export interface ErasurePart {
   readonly firstCounter: number;
   /** The erased events that were pending on the schedule. */
   readonly cancelled: readonly ScheduleKey[];
-  /** @internal */
   readonly recurring?: RecurringErasure | undefined;
   /** The account that requested the erasure. Empty on a cluster without access control. */
   readonly account: string;
@@ -87,16 +86,16 @@ export interface Erased {
    */
   readonly through: LogIndex;
   readonly counters: CounterSet;
-  /** @internal The indexes of the `recurring` records that lose their events. Later checkpoints lose them too. */
+  /** The indexes of the `recurring` records that lose their events. Later checkpoints lose them too. */
   readonly recurring?: CounterSet | undefined;
   /**
-   * @internal Webhook errors stay if `through` is below this index, as they do on the other replicas. A backup has no
+   * Webhook errors stay if `through` is below this index, as they do on the other replicas. A backup has no
    * peers to agree with, and omits it.
    */
   readonly erasesErrorsFrom?: number | undefined;
 }
 
-/** @internal Whether an erasure removes anything from a consumer group's progress. */
+/** Whether an erasure removes anything from a consumer group's progress. */
 export function hasEventContent({ reports = [], deferred }: GroupProgress, keepsErrors: boolean): boolean {
   return hasNames(deferred) || reports.some((report) => purgedReport(report, keepsErrors) !== report);
 }

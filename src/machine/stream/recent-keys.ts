@@ -65,7 +65,7 @@ export class RecentKeys {
     return row === NO_ROW || this.cells.get(row, CHECK) !== checkOf(hash) ? undefined : this.useAt(row);
   }
 
-  /** @internal When the key was used, on the clock of {@link expire}. */
+  /** When the key was used, on the clock of {@link expire}. */
   usedMsOf(hash: Uint8Array): number | undefined {
     return this.get(hash) && this.cells.get(this.rows.get(producerIdOf(hash)), USED_MS);
   }

@@ -285,12 +285,11 @@ export class StreamMachine implements StateMachine {
     return this.state.nextCounter;
   }
 
-  /** @internal The counter of the last event, or 0. After a restore, a gap separates it from {@link nextCounter}. */
+  /** The counter of the last event, or 0. After a restore, a gap separates it from {@link nextCounter}. */
   get lastCounter(): Counter {
     return this.state.ancestry.lastThrough(this.state.nextCounter - 1);
   }
 
-  /** @internal */
   get ancestry(): Ancestry {
     return this.state.ancestry;
   }
@@ -333,7 +332,7 @@ export class StreamMachine implements StateMachine {
     return this.state.channels;
   }
 
-  /** @internal Sorted by glob. */
+  /** Sorted by glob. */
   get definitions(): readonly Definition[] {
     return this.state.definitions ?? [];
   }
@@ -343,7 +342,7 @@ export class StreamMachine implements StateMachine {
     return this.state.schedule;
   }
 
-  /** @internal Undefined if the stream never had a recurring schedule. */
+  /** Undefined if the stream never had a recurring schedule. */
   get recurring(): RecurringState | undefined {
     return this.state.recurring;
   }
@@ -353,7 +352,7 @@ export class StreamMachine implements StateMachine {
     return this.state.projections ?? [];
   }
 
-  /** @internal The index of the `ERROR_ERASURE_MARK`, or infinity if there is none yet. */
+  /** The index of the `ERROR_ERASURE_MARK`, or infinity if there is none yet. */
   get erasesErrorsFrom(): number {
     return this.state.erasesErrorsFrom ?? Number.POSITIVE_INFINITY;
   }
@@ -368,17 +367,17 @@ export class StreamMachine implements StateMachine {
     return this.state.erasureIndex ?? logIndex(0);
   }
 
-  /** @internal Undefined if no tag was ever added to a stored event. */
+  /** Undefined if no tag was ever added to a stored event. */
   get links(): LinkDirectory | undefined {
     return this.state.links;
   }
 
-  /** @internal Least recently advanced first. */
+  /** Least recently advanced first. */
   get imports(): readonly NamedImport[] {
     return this.state.imports ?? [];
   }
 
-  /** @internal The index of the last record that changed earlier events, by erasing them or adding tags, or 0. */
+  /** The index of the last record that changed earlier events, by erasing them or adding tags, or 0. */
   get revisionIndex(): LogIndex {
     return logIndex(Math.max(this.erasureIndex, this.state.links?.index ?? 0));
   }
@@ -402,7 +401,7 @@ export class StreamMachine implements StateMachine {
     return this.recentKeys;
   }
 
-  /** @internal The log time at which a recent idempotency key was used. It is too late after a long idle period. */
+  /** The log time at which a recent idempotency key was used. It is too late after a long idle period. */
   timeOfKey(hash: Uint8Array): number | undefined {
     const usedMs = this.recentKeys?.usedMsOf(hash);
     return usedMs === undefined ? undefined : this.state.timeMs - (this.state.producersMs - usedMs);
@@ -536,7 +535,7 @@ export class StreamMachine implements StateMachine {
     return this.groups.purge(sha256, keepsErrors) || this.state.recurring !== recurring;
   }
 
-  /** @internal Removes the retention limits from the checkpoint of a backup. */
+  /** Removes the retention limits from the checkpoint of a backup. */
   liftLimits(): void {
     this.state.settings &&= {};
   }

@@ -1,3 +1,4 @@
+import type { Service } from './service/index.js';
 import type { Logging, Metrics } from '../../telemetry/index.js';
 import type { VersionRange } from '../../wire/index.js';
 import * as supervisor from '../node-supervisor.js';
@@ -5,8 +6,12 @@ import { createFurtherGroups } from './further-groups.js';
 import { ReplicaHost } from './replicas.js';
 import { type ServerConfig, withDefaults } from './server-config.js';
 
+type ReleasedMember = 'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams';
+
 /** A node that runs in this process. */
-export interface RunningNode extends supervisor.RunningNode {
+export interface RunningNode extends Pick<supervisor.RunningNode, ReleasedMember> {
+  /** The client operations, callable in process. Throws NOT_READY while the node resyncs. */
+  readonly service: Service;
   /** @deprecated Use `service` to append and read, and `streams` for the Raft state. */
   readonly replicas: ReplicaHost | undefined;
 }
@@ -36,5 +41,7 @@ export async function startNode(
   const node = await supervisor.startNode(await withDefaults(config), logging, metrics, internals);
   void createFurtherGroups(node, furtherGroups, logging.logger('node'));
   const get = (): ReplicaHost | undefined => node.streams && new ReplicaHost(node.streams);
-  return Object.defineProperty(node, 'replicas', { get }) as RunningNode;
+  // This fails to compile if a change to the service would break a released program.
+  const released: Omit<RunningNode, 'replicas'> = node;
+  return Object.defineProperty(released, 'replicas', { get }) as RunningNode;
 }

@@ -59,7 +59,7 @@ export function open(options: OpenOptions): Promise<Store> {
   return openIn(HOST, options);
 }
 
-/** @internal Tests replace parts of the environment. */
+/** Tests replace parts of the environment. */
 export async function openIn(environment: NodeEnvironment, options: OpenOptions): Promise<Store> {
   const config = await configOf(options);
   const bindsPort = options.port !== undefined;

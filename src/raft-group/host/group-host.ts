@@ -35,9 +35,7 @@ export type HostedGroup = Pick<
 > & {
   readonly members: Pick<Members, 'committed' | 'configuredNode' | 'isAdmitted'>;
   readonly state: { readonly appliedIndex: LogIndex };
-  /** @internal */
   readonly isWithdrawn: boolean;
-  /** @internal */
   withdrawFor(healthyPeers: ReadonlySet<ActorId>): void;
 };
 

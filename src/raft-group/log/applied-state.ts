@@ -83,7 +83,7 @@ export class AppliedState<M extends StateMachine> {
     return this.waiters.reachedByProposal(index);
   }
 
-  /** @internal See `IndexWaiters.limitTo`. */
+  /** See `IndexWaiters.limitTo`. */
   limitWaitsTo(index: LogIndex | undefined): void {
     this.waiters.limitTo(index);
   }
@@ -94,7 +94,7 @@ export class AppliedState<M extends StateMachine> {
     this.applyThrough(index);
   }
 
-  /** @internal Like {@link advance}, but applies a backlog in time slices, each of which is followed by a turn. */
+  /** Like {@link advance}, but applies a backlog in time slices, each of which is followed by a turn. */
   catchUp(index: LogIndex): void {
     this.mayPause = true;
     this.applyThrough(index);

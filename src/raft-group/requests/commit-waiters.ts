@@ -45,7 +45,7 @@ export class CommitWaiters {
     await this.waiters.reached(index, signal);
   }
 
-  /** @internal Throws NO_LEADER if a reader must not wait on this node. */
+  /** Throws NO_LEADER if a reader must not wait on this node. */
   requireLeader(): void {
     if (this.leadership === 'gone') throw leaderless();
   }

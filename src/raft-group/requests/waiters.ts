@@ -31,14 +31,14 @@ export class IndexWaiters {
     for (const waiter of this.waiters) if (waiter.index <= index) waiter.resolve();
   }
 
-  /** @internal Sets the last index that a replica with a full disk can reach. Undefined removes the limit. */
+  /** Sets the last index that a replica with a full disk can reach. Undefined removes the limit. */
   limitTo(index: LogIndex | undefined): void {
     if (index === this.limit) return;
     this.limit = index;
     for (const waiter of this.waiters) if (waiter.index > (index ?? waiter.index)) waiter.reject(blockedByDisk());
   }
 
-  /** @internal Throws NOT_READY above the limit, or SHUTTING_DOWN if the node has stopped. */
+  /** Throws NOT_READY above the limit, or SHUTTING_DOWN if the node has stopped. */
   requireReachable(index: LogIndex): void {
     if (this.stopped) throw stopping();
     if (index > (this.limit ?? index)) throw blockedByDisk();

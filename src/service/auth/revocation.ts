@@ -15,7 +15,7 @@ export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
 export interface Revocation {
   /** The webhooks that the account created, or whose URL it changed last. */
   readonly webhooks: readonly AccountWebhook[];
-  /** @internal The recurring schedules that have lost their owner. */
+  /** The recurring schedules that have lost their owner. */
   readonly schedules?: readonly AccountSchedule[];
   /** Streams that did not respond in time. They may have more webhooks that are still running. */
   readonly uncheckedStreams: readonly string[];

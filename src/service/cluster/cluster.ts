@@ -28,7 +28,7 @@ export interface ClusterView extends MembersView {
   readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
   /** The streams that have a replica on this node. */
   readonly streams: readonly Stream[];
-  /** @internal Undefined until the node has joined its cluster. */
+  /** Undefined until the node has joined its cluster. */
   readonly backup?: BackupAgent | undefined;
   readonly quarantined: () => proto.QuarantinedReplica[];
   /** Calls this node's `Replication.catchUp`. */

@@ -32,7 +32,6 @@ export interface NewGroup extends GroupName {
   /** For `growFilter` and `derivedOrderBy`, see `CreateGroupRequest` in the protocol. */
   readonly growFilter?: boolean | undefined;
   readonly derivedOrderBy?: readonly OrderRule[] | undefined;
-  /** @internal */
   readonly definitions?: WorkerDefinitions | undefined;
 }
 

@@ -39,9 +39,8 @@ export type NewGroupSettings = {
     | undefined;
 } & {
   readonly filter?: FilterTerms | undefined;
-  /** @internal Null removes the limit. */
+  /** Null removes the limit. */
   readonly rateLimit?: GroupRateLimit | null | undefined;
-  /** @internal */
   readonly holdOnPark?: boolean | undefined;
 };
 
@@ -67,7 +66,7 @@ export interface GroupInfo
    */
   readonly failing?: number;
   readonly declined?: number;
-  /** @internal The added patterns that the missed events match. Absent if there are none. */
+  /** The added patterns that the missed events match. Absent if there are none. */
   readonly missedGlobs?: readonly string[];
 }
 

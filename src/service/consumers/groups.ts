@@ -88,9 +88,8 @@ export class GroupUseCases {
   readonly drop: Call<UnparkRequest, number>;
   /** Lists a consumer group's parked events in the order in which they were parked. */
   readonly parked: IteratedCall<ParkedRequest, readonly ParkedEvent[]>;
-  /** @internal Delivers the events that were passed before the filter matched them, and returns their number. */
+  /** Delivers the events that were passed before the filter matched them, and returns their number. */
   readonly replayMissed: Call<GroupName, number>;
-  /** @internal */
   readonly dropMissed: Call<GroupName, number>;
   readonly jobs: JobUseCases;
   private readonly options: GroupUseCasesOptions;

@@ -38,7 +38,6 @@ export type MemberAnswer =
       readonly incarnation: string;
       readonly tracksLeases?: boolean;
       readonly followsChanges?: true;
-      /** @internal */
       readonly defersCommits?: true;
     }
   /** Sent only to consumers that set `followsChanges`. */
@@ -47,17 +46,14 @@ export type MemberAnswer =
   | {
       readonly kind: 'expired';
       readonly ids: readonly number[];
-      /** @internal Not a separate kind, because an older node that relays the session would reject that. */
+      /** Not a separate kind, because an older node that relays the session would reject that. */
       readonly erasedIds?: readonly number[];
     }
   | {
       readonly kind: 'changed';
       readonly ackTimeoutMs: number;
-      /** @internal */
       readonly isFull?: true;
-      /** @internal */
       readonly skipped?: number;
-      /** @internal */
       readonly blockedReason?: string;
     }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
@@ -65,6 +61,6 @@ export type MemberAnswer =
       readonly kind: 'settled';
       readonly requestId: string;
       readonly outcome: Receipt | FlotillaError | undefined;
-      /** @internal See `Settlement.onLongDelay`. */
+      /** See `Settlement.onLongDelay`. */
       readonly hasLongDelay?: true;
     };

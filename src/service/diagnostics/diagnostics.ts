@@ -14,7 +14,6 @@ const FINDINGS_PER_CHECK = 100;
 export interface NodeReports {
   readonly local: (stalledAfterMs: number) => Promise<NodeReport>;
   readonly remote: (address: string, stalledAfterMs: number) => Promise<NodeResponse>;
-  /** @internal */
   readonly isDiskHealthy?: () => Promise<boolean>;
 }
 
@@ -31,7 +30,7 @@ export interface Diagnostics {
 
 /** Health checks of the whole cluster. They use only local state and direct calls, so they need no quorum. */
 export class DiagnosticsUseCases {
-  /** @internal Whether a node's disk completes a test write promptly. It may not respond if that disk hangs. */
+  /** Whether a node's disk completes a test write promptly. It may not respond if that disk hangs. */
   readonly checkDisk: Call<NodeRequest, boolean>;
   private readonly view: () => ClusterView;
   private readonly reports: NodeReports;

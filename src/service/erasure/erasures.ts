@@ -29,9 +29,7 @@ import type { Call, Dispatcher, NodeRequest, StreamContext } from '../routing/di
 import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../streams/streams.js';
 
 interface ExportErasuresResponse extends Omit<proto.ExportErasuresResponse, 'ancestry' | 'expiredThrough'> {
-  /** @internal */
   expiredThrough: number;
-  /** @internal */
   ancestry: proto.StreamAncestry | undefined;
 }
 
@@ -41,7 +39,6 @@ export interface EraseRequest extends ErasureTerms {
   readonly incarnation?: string | undefined;
   readonly reason?: string | undefined;
   readonly dryRun?: boolean | undefined;
-  /** @internal */
   readonly maxEvents?: number | undefined;
 }
 
@@ -53,9 +50,8 @@ const REQUEST_CHECKS: TermChecks<EraseRequest> = {
 
 export interface ErasureResponse {
   readonly erasure: proto.Erasure;
-  /** @internal Absent if there are none, or if the leader is older than 0.5.0. */
+  /** Absent if there are none, or if the leader is older than 0.5.0. */
   readonly skippedEvents?: number;
-  /** @internal */
   readonly backup?: proto.BackupPurge | undefined;
   readonly incarnation: string;
 }
@@ -104,7 +100,7 @@ export interface QuarantinedCopies {
 }
 
 export interface ReplicaPurge extends Omit<proto.ReplicaPurge, 'startsInMs'> {
-  /** @internal Absent unless the purge is postponed. */
+  /** Absent unless the purge is postponed. */
   startsInMs?: number;
 }
 
@@ -169,7 +165,7 @@ export class ErasureUseCases {
     return (await this.report(caller, request, signal)).replicas;
   }
 
-  /** @internal The progress of the replicas and of the continuous backup. */
+  /** The progress of the replicas and of the continuous backup. */
   async report(
     caller: Caller,
     request: ProgressRequest,

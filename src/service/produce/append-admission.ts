@@ -58,7 +58,7 @@ export interface NewBatch {
   readonly stamp?: ProducerStamp | undefined;
   /** Among the batches that the caller's account sends with this key, at most one is appended. */
   readonly idempotencyKey?: string;
-  /** @internal Identifies the events of a batch with a key, in place of their content. */
+  /** Identifies the events of a batch with a key, in place of their content. */
   readonly contentDigest?: number;
   /** The incarnation for which the stamp is valid. If empty, any is accepted. */
   readonly incarnation?: string | undefined;
@@ -115,7 +115,7 @@ export interface Receipt {
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
   readonly timestampMs?: number | undefined;
-  /** @internal Spares a node that forwarded the batch a request for the definitions. Nodes before 0.6.0 omit it. */
+  /** Spares a node that forwarded the batch a request for the definitions. Nodes before 0.6.0 omit it. */
   readonly lacksDefinitions?: true;
 }
 
@@ -201,7 +201,7 @@ export class AppendAdmission {
     this.metrics = metrics;
   }
 
-  /** @internal Whether the cluster can store idempotency keys. */
+  /** Whether the cluster can store idempotency keys. */
   get storesKeys(): boolean {
     return versionHas(this.activeVersion(), FEATURES.idempotencyKeys);
   }
@@ -212,7 +212,6 @@ export class AppendAdmission {
    * first because a batch rejected for overload must not use up the caller's rate limit.
    *
    * @param propose Replaces the plain proposal, for a batch that commits together with something else.
-   * @internal
    */
   append(
     caller: Caller,

@@ -4,7 +4,6 @@ import type { FilterTerms, proto } from '../../wire/index.js';
 
 export interface AcquireProjectionRequest
   extends Omit<proto.AcquireProjectionRequest, 'filter' | 'growFilter' | 'joinedGeneration' | 'replays'> {
-  /** @internal */
   readonly replays?: proto.ReplaySupport | undefined;
   readonly filter: FilterTerms | undefined;
   readonly growFilter?: boolean | undefined;
@@ -12,15 +11,12 @@ export interface AcquireProjectionRequest
 }
 
 export interface CheckpointCommit extends Omit<proto.CheckpointCommit, 'isStart' | 'deferrable' | 'startsReplay'> {
-  /** @internal */
   readonly startsReplay?: boolean | undefined;
-  /** @internal */
   readonly deferrable?: boolean | undefined;
   readonly isStart?: boolean | undefined;
 }
 
 export interface FailureReport extends Omit<proto.FailureReport, 'endsRun'> {
-  /** @internal */
   endsRun?: boolean | undefined;
 }
 

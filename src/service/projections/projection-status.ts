@@ -8,15 +8,12 @@ import { defersCommits, isTracking, type ProjectionLeases } from './projection-l
 import { replayStatusOf } from './projection-replay.js';
 
 interface ProjectionFailure extends Omit<proto.ProjectionFailure, 'endsRun'> {
-  /** @internal */
   endsRun: boolean;
 }
 
 interface ProjectionDetails extends Omit<proto.ProjectionDetails, 'ancestry' | 'failure' | 'replay'> {
   failure: ProjectionFailure | undefined;
-  /** @internal */
   ancestry: proto.StreamAncestry | undefined;
-  /** @internal */
   replay: proto.ProjectionReplay | undefined;
 }
 
@@ -30,9 +27,7 @@ export interface ProjectionStatus
   /** Absent before cluster version 5. */
   readonly details?: ProjectionDetails | undefined;
   readonly health?: ProjectionHealth | undefined;
-  /** @internal */
   readonly defersCommits?: boolean;
-  /** @internal */
   readonly erasureGeneration?: number;
 }
 

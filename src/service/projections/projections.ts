@@ -44,9 +44,7 @@ export class ProjectionUseCases {
   /** Returns the id of the skipped event. */
   readonly skip: Call<proto.SkipProjectionEventRequest, string>;
   readonly setFilter: Call<proto.SetProjectionFilterRequest, void>;
-  /** @internal */
   readonly replayMissed: Call<proto.ReplayProjectionMissedRequest, void>;
-  /** @internal */
   readonly dropMissed: Call<proto.DropProjectionMissedRequest, void>;
   readonly delete: Call<proto.DeleteProjectionRequest, void>;
 

@@ -46,7 +46,7 @@ export interface ReadRequest {
   /** Log time bounds in Unix milliseconds. `sinceMs` is inclusive and `untilMs` is exclusive. */
   readonly sinceMs?: number | undefined;
   readonly untilMs?: number | undefined;
-  /** @internal Limits on the occurrence time, in ISO 8601. */
+  /** Limits on the occurrence time, in ISO 8601. */
   readonly occurred?: { readonly since: string; readonly until: string } | undefined;
   /** Return the newest event first. */
   readonly backwards?: boolean;
@@ -75,7 +75,7 @@ export interface ReadRequest {
   readonly spread?: { readonly minCounter: number } | undefined;
   /** Start after the aggregate snapshot with this key, if there is one. */
   readonly snapshotKey?: string;
-  /** @internal Ends a tail with this epoch of a projection. */
+  /** Ends a tail with this epoch of a projection. */
   readonly fence?: { readonly epoch: number } | undefined;
 }
 
@@ -88,7 +88,6 @@ export interface ReadPlan
   readonly rows: boolean;
   /** The read waits until this event counter is committed. */
   readonly minCounter: number;
-  /** @internal */
   readonly projectionEpoch: number | undefined;
   /** Set for a `latest` read, in which `endBefore` only filters the results so that a backward read can resume. */
   readonly latest: { readonly before: EventBound | undefined } | undefined;
@@ -97,7 +96,7 @@ export interface ReadPlan
   readonly filterKey: () => string;
   /** Whether the filter tests fields that the index does not cover. */
   readonly hasWhere: boolean;
-  /** @internal Already part of `filter`. */
+  /** Already part of `filter`. */
   readonly occurred: OccurrenceLimits | undefined;
   readonly start: EventBound | undefined;
   readonly end: EventBound | undefined;

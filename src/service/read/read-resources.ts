@@ -27,9 +27,8 @@ const CROWDED_SCANS = 8;
  */
 export class ReadResources {
   readonly slices = new TimeSlicer();
-  /** @internal */
   readonly scanSlices = new TimeSlicer(undefined, SCAN_ITERATION_MS);
-  /** @internal A scan takes from this before `records`. It has no timeout, which would discard the work done so far. */
+  /** A scan takes from this before `records`. It has no timeout, which would discard the work done so far. */
   readonly scanRecords = new WeightedSemaphore({
     amount: LIMITS.scanRecordsBytes,
     refusal: 'too many scans are queued on this node; try again or use another node',
@@ -40,7 +39,7 @@ export class ReadResources {
   /** Slots for computing a page of a namespace listing or a trace. */
   readonly lists: WeightedSemaphore;
   readonly threads: ScanThreads | undefined;
-  /** @internal The number of reads since the node started. */
+  /** The number of reads since the node started. */
   startedReads = 0;
   private readonly open = new CallerShares();
 
@@ -88,9 +87,7 @@ export class ReadResources {
 /** Tracks the node resources that one read uses. The read is cancelled when `signal` is aborted. */
 export class Reader implements TimeSlices {
   readonly signal: AbortSignal;
-  /** @internal */
   patience: TimeSlices['patience'] = 'briefly';
-  /** @internal */
   maxWaitMs: number | undefined;
   private readonly readResources: ReadResources;
   /** This reader's share of the memory budget for records. */
@@ -119,18 +116,18 @@ export class Reader implements TimeSlices {
     return isLong ? this.readResources.scanSlices : this.readResources.slices;
   }
 
-  /** @internal Whether the next step will wait behind many others. */
+  /** Whether the next step will wait behind many others. */
   get isCrowded(): boolean {
     const { scanRecords, records } = this.readResources;
     return (this.isScan ? scanRecords : records).waiters >= CROWDED_SCANS;
   }
 
-  /** @internal Declares that the read will pass over much of the log. Otherwise it becomes a scan by doing so. */
+  /** Declares that the read will pass over much of the log. Otherwise it becomes a scan by doing so. */
   expectScan(): void {
     this.reservations = SHORT_RESERVATIONS;
   }
 
-  /** @internal Declares that a tail has reached the end of the log, so that it counts as a short read again. */
+  /** Declares that a tail has reached the end of the log, so that it counts as a short read again. */
   caughtUp(): void {
     this.reservations = 0;
     this.usedSlices = 0;
@@ -188,7 +185,6 @@ export class Reader implements TimeSlices {
     return this.readResources.records.take(LIMITS.readReservationBytes, this.signal)?.then(taken) ?? taken();
   }
 
-  /** @internal */
   unreserve(): void {
     this.mayReserve ||= this.heldBytes > 0;
     this.hold(0);
@@ -204,7 +200,7 @@ export class Reader implements TimeSlices {
     }
   }
 
-  /** @internal Computes each page {@link withListing}, and holds no slot in between. */
+  /** Computes each page {@link withListing}, and holds no slot in between. */
   async *pageByPage<Page>(pages: AsyncGenerator<Page, void, undefined>): AsyncGenerator<Page, void, undefined> {
     try {
       for (;;) {

@@ -10,7 +10,7 @@ export interface ReadTargets {
   readonly isLeader: boolean;
   /** Whether the responding node has little CPU time to spare. */
   readonly isBusy: boolean;
-  /** @internal HOST:PORT of the leader, or empty if it is unknown or the responding node. */
+  /** HOST:PORT of the leader, or empty if it is unknown or the responding node. */
   readonly leader: string;
 }
 

@@ -170,7 +170,7 @@ export class Dispatcher {
     };
   }
 
-  /** @internal Checks the version for a message within a session. Returns undefined if there is nothing to wait for. */
+  /** Checks the version for a message within a session. Returns undefined if there is nothing to wait for. */
   awaitVersion(operation: Operation, request: unknown): Promise<void> | undefined {
     return this.lacksVersion(operation, request) ? requireVersion(operation, request, this.view) : undefined;
   }

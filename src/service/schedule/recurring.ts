@@ -44,7 +44,6 @@ interface SetResult extends RecurringStatus {
   readonly previousTimeZone: string | undefined;
   readonly cronWarning: string | undefined;
   readonly rateWarning: string | undefined;
-  /** @internal */
   readonly lockedOutOwner?: string | undefined;
 }
 
@@ -64,7 +63,7 @@ export interface RecurringStatus extends Omit<RecurringDefinition, 'event'> {
 /** Manages recurring schedules. Permissions apply to the namespace of a schedule's event. */
 export class RecurringUseCases {
   readonly set: Call<SetRequest, SetResult>;
-  /** @internal Like `set`, but keeps the owner. */
+  /** Like `set`, but keeps the owner. */
   readonly change: Call<SetRequest, SetResult>;
   readonly show: Call<Named, RecurringStatus>;
   readonly list: Call<{ readonly stream: string }, RecurringStatus[]>;

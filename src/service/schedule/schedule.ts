@@ -23,9 +23,7 @@ export interface ScheduleRequest {
   readonly stream: string;
   /** Default: all namespaces. */
   readonly globs?: readonly string[] | undefined;
-  /** @internal */
   readonly types?: readonly string[] | undefined;
-  /** @internal */
   readonly tags?: readonly string[] | undefined;
   /** The maximum number of events. A page is also limited by its size. */
   readonly limit?: number | undefined;

@@ -23,7 +23,6 @@ interface RecordRequest {
 export class DefinitionUseCases {
   readonly list: Call<{ readonly stream: string }, Definition[]>;
   readonly record: Call<RecordRequest, void>;
-  /** @internal */
   readonly sampleTags: Call<proto.SampleTagsRequest, TagSamples>;
   private readonly lookup: DefinitionLookup;
 
@@ -40,7 +39,7 @@ export class DefinitionUseCases {
     this.lookup = new DefinitionLookup(streams, this.list);
   }
 
-  /** @internal Returns the check for a caller's appends, if any. A failed lookup must not fail them. */
+  /** Returns the check for a caller's appends, if any. A failed lookup must not fail them. */
   async checkFor(caller: Caller, stream: string): Promise<AppendCheck | undefined> {
     authorizeCall(caller, OPERATIONS.produce);
     return await this.lookup.checkFor(caller, stream).catch(ignoreFailure);

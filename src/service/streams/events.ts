@@ -81,7 +81,7 @@ export interface OpenedAs extends OpenedProducer {
 interface FindReceiptRequest {
   stream: string;
   idempotencyKey: string;
-  /** @internal Lets a leader that has this event counter answer without a majority. */
+  /** Lets a leader that has this event counter answer without a majority. */
   unconfirmed?: proto.FindReceiptRequest['unconfirmed'];
 }
 
@@ -122,12 +122,12 @@ export class EventUseCases {
     relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
 
-  /** @internal Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
+  /** Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
   get storesKeys(): boolean {
     return this.options.admission.storesKeys;
   }
 
-  /** @internal Whether every member reads an `Idempotency-Key` header as UTF-8. */
+  /** Whether every member reads an `Idempotency-Key` header as UTF-8. */
   get decodesKeyHeaders(): boolean {
     return this.options.view().cluster?.has(FEATURES.utf8KeyHeaders) === true;
   }

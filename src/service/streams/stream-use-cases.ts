@@ -27,7 +27,6 @@ import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from './streams.
 
 /** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
 export interface StreamInfo extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId' | 'ancestry'> {
-  /** @internal */
   readonly ancestry: proto.StreamAncestry | undefined;
   readonly settings: StreamSettings;
   /** Undefined if the stream has no validation rules. */
@@ -68,7 +67,7 @@ export class StreamUseCases {
   readonly namespaces: IteratedCall<NamespacesRequest, readonly NamespaceSummary[]>;
   /** Changes settings. Resolves with the leader's view of the stream once this node has applied the change. */
   readonly change: Call<StreamChange, StreamInfo>;
-  /** @internal A dry run of {@link change}. */
+  /** A dry run of {@link change}. */
   readonly previewRetention: Call<StreamChange, proto.PreviewRetentionResponse>;
   private readonly replicasByLeader: Call<StreamName, proto.Replica[]>;
   private readonly streams: Streams;

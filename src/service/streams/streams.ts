@@ -50,12 +50,12 @@ export class NoLocalReplicaError extends FlotillaError {
     this.findReplica = findReplica;
   }
 
-  /** @internal The replica that this node has but does not serve, if any. */
+  /** The replica that this node has but does not serve, if any. */
   get replica(): Stream | undefined {
     return this.findReplica?.();
   }
 
-  /** @internal Await this before relaying a write's result, so that later reads on this node include it. */
+  /** Await this before relaying a write's result, so that later reads on this node include it. */
   observeWrite(index: number): Promise<void> | undefined {
     const group = this.replica?.group;
     group?.expectCommits();

@@ -170,27 +170,27 @@ export class SimulatedDisk implements Disk {
     });
   }
 
-  /** @internal Runs a read, which has no effect if the process crashes first. */
+  /** Runs a read, which has no effect if the process crashes first. */
   read<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, undefined);
   }
 
-  /** @internal Runs a write, which may or may not take effect if the process crashes first. */
+  /** Runs a write, which may or may not take effect if the process crashes first. */
   write<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, { carryOut: action });
   }
 
-  /** @internal Like `write`, for an operation that includes an fsync. */
+  /** Like `write`, for an operation that includes an fsync. */
   sync<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, { carryOut: action }, this.faults.syncDelayMs?.() ?? 0);
   }
 
-  /** @internal Throws ENOSPC if the disk is full. */
+  /** Throws ENOSPC if the disk is full. */
   requireSpace(): void {
     if (this.faults.full) throw systemError('ENOSPC', 'write');
   }
 
-  /** @internal Throws EIO if this fsync is set to fail. */
+  /** Throws EIO if this fsync is set to fail. */
   syncOf(file: SimulatedFile | undefined): void {
     if (!this.faults.syncFails) return;
     this.faults.syncFails = false;

@@ -139,7 +139,7 @@ export class NodeDirectory {
   private expected: ExpectedFiles;
   private readonly identityUpdates = new SerialQueue();
 
-  /** @internal Use {@link openNodeDirectory}. */
+  /** Use {@link openNodeDirectory}. */
   constructor(path: string, identity: NodeIdentity, { lock, guard, known, hasPeers, disk }: DirectoryParts) {
     this.path = path;
     this.current = identity;

@@ -81,17 +81,17 @@ export class GroupStore implements StreamLog {
     return this.files.use(async () => undefined);
   }
 
-  /** @internal Whether the next append has to open the database first. */
+  /** Whether the next append has to open the database first. */
   get isDatabaseClosed(): boolean {
     return !this.log.database.isOpen && this.corruption === undefined;
   }
 
-  /** @internal Whether the log is independent of the journal. */
+  /** Whether the log is independent of the journal. */
   get isFlushed(): boolean {
     return !this.hasUnflushedRecords;
   }
 
-  /** @internal Opens the files that an append needs. Never rejects, because the append reports any failure. */
+  /** Opens the files that an append needs. Never rejects, because the append reports any failure. */
   async reopen(): Promise<void> {
     if (this.isClosed || this.corruption !== undefined) return;
     await Promise.allSettled([this.enterPool(), this.log.database.use(async () => undefined)]);

@@ -110,7 +110,7 @@ export class LogCheckpoints {
     return machine.purge?.(sha256Hex, this.erasedRecords, this.keepsErrors) === true;
   }
 
-  /** @internal Whether a segment may be merged into the previous one, which removes its checkpoint. */
+  /** Whether a segment may be merged into the previous one, which removes its checkpoint. */
   isDispensable({ before }: Segment): boolean {
     return before.index > this.files.pinnedThrough && before.index <= this.through;
   }

@@ -29,7 +29,6 @@ const NEWEST_SEGMENTS = 8;
 
 /** Provides the scrub steps for one log. */
 export class LogScrub {
-  /** @internal */
   audit: BlankAudit | undefined;
   private readonly log: ScrubbedLog;
 

@@ -53,7 +53,7 @@ const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath)
 export interface Rewriting {
   /** Returns the records to store in place of these. A rejection abandons the rebuild. */
   rewrite(records: readonly LogRecord[]): Promise<readonly LogRecord[]>;
-  /** @internal The segments that follow the rewritten one and become part of it, as long as `isAllowed` for each. */
+  /** The segments that follow the rewritten one and become part of it, as long as `isAllowed` for each. */
   readonly merge?: { readonly segments: readonly Segment[]; isAllowed(segment: Segment): boolean };
 }
 
@@ -74,7 +74,6 @@ export class SegmentRepairs {
   erasureIndex = logIndex(0);
   /** Called with the records that came from a peer. A rejection abandons the rebuild. */
   onFetched: ((records: readonly LogRecord[]) => Promise<void>) | undefined;
-  /** @internal */
   onRepaired: (() => void) | undefined;
 
   constructor(parts: LogParts) {

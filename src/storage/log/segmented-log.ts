@@ -110,7 +110,7 @@ export class SegmentedLog {
     await this.writeTo(this.segments.newest, this.tail, records);
   }
 
-  /** @internal The database that the next append writes to. */
+  /** The database that the next append writes to. */
   get database(): Segment['database'] {
     return this.segments.newest.database;
   }

@@ -54,7 +54,7 @@ export interface DatabaseSettings {
   readonly openDatabases: OpenDatabaseCache;
   readonly tableReaders: OpenDatabaseCache;
   readonly repair: RepairContext;
-  /** @internal Whether the directory is closed to the releases that expect a checkpoint in every segment. */
+  /** Whether the directory is closed to the releases that expect a checkpoint in every segment. */
   readonly thinsCheckpoints?: () => boolean;
   /** Quarantines the replica if `error` reports corruption. Returns whether it is being quarantined. */
   readonly contain?: (error: unknown) => boolean;

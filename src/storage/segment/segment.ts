@@ -128,7 +128,7 @@ export class Segment {
     return this.contents.quotingIndex ?? this.tail.index;
   }
 
-  /** @internal See `ContentsSummary.quoting`. */
+  /** See `ContentsSummary.quoting`. */
   get quoting(): Sealed['quoting'] {
     return this.contents.quoting;
   }

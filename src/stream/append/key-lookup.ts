@@ -70,7 +70,7 @@ export class KeyLookup {
     return await this.findApplied(hash, aliases);
   }
 
-  /** @internal Like {@link find}, but covers only the records that this replica has applied. */
+  /** Like {@link find}, but covers only the records that this replica has applied. */
   async findApplied(
     hash: Uint8Array,
     aliases: readonly Uint8Array[] = [],
@@ -84,7 +84,6 @@ export class KeyLookup {
   /**
    * Returns the namespaces to which a committed batch was sent, except those of erased events, and its log time.
    * Returns neither if retention has removed it.
-   * @internal
    */
   async originOf(use: Pick<KeyUse, 'index' | 'firstCounter'>): Promise<{ namespaces: string[]; timeMs?: number }> {
     const { slices } = this.options;

@@ -41,7 +41,7 @@ export interface BlankAudit {
 
 /** The erased data, and how to remove it from a record. */
 export interface RecordPurge extends Erased {
-  /** @internal Whether these records may hold links of erased events, which can be in earlier segments. */
+  /** Whether these records may hold links of erased events, which can be in earlier segments. */
   readonly hasLinks?: (after: number, last: number) => boolean;
   /** Returns the same object if the record holds no erased data. */
   purging(record: LogRecord): Work<LogRecord>;
@@ -50,7 +50,7 @@ export interface RecordPurge extends Erased {
 /** Limits the resources of a node's purges. */
 export interface PurgePacing {
   readonly slices: TimeSlices;
-  /** @internal Whether small segments may be merged. Release 0.3.0 cannot finish a merge after a crash. */
+  /** Whether small segments may be merged. Release 0.3.0 cannot finish a merge after a crash. */
   readonly mayMerge?: boolean;
   /** Runs the work for one segment. A node runs only one such step at a time. */
   step(run: () => Promise<void>): Promise<void>;
@@ -127,7 +127,7 @@ export const UNSLICED: TimeSlices = { isDue: false, next: () => Promise.resolve(
 /** A target's response to a webhook request. */
 export interface WebhookResponse extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
   /**
-   * @internal Replaces `error` in the log if that quotes the target, which may in turn quote an event. An error is
+   * Replaces `error` in the log if that quotes the target, which may in turn quote an event. An error is
    * copied into the reasons for parking and pausing, where an erasure would not find it.
    */
   readonly storedError?: string | undefined;

@@ -32,7 +32,7 @@ export interface CountedStats extends BacklogStats {
   /** Retained events after the group's position, matching or not, plus replays. */
   readonly lag: number;
   readonly parked: number;
-  /** @internal Retained events that were passed before the filter matched them. Absent if there are none. */
+  /** Retained events that were passed before the filter matched them. Absent if there are none. */
   readonly missed?: number;
 }
 

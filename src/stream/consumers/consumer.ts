@@ -29,15 +29,15 @@ export interface ConsumerPort {
   deliver(deliveries: readonly Delivery[]): Promise<void> | undefined;
   /** Called when leases have timed out. */
   expired?(ids: readonly number[]): void;
-  /** @internal Called when the events of held deliveries were erased. Leases remain valid. */
+  /** Called when the events of held deliveries were erased. Leases remain valid. */
   erased?(ids: readonly number[]): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
-  /** @internal Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
+  /** Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
   full?(ackTimeoutMs: number): void;
-  /** @internal Like `full`, if retention has deleted unsettled events. `total` counts all of them so far. */
+  /** Like `full`, if retention has deleted unsettled events. `total` counts all of them so far. */
   skipped?(ackTimeoutMs: number, total: number): void;
-  /** @internal Like `full`, if deliveries have paused for lack of disk space. */
+  /** Like `full`, if deliveries have paused for lack of disk space. */
   blocked?(ackTimeoutMs: number, reason: string): void;
   /**
    * Called when the consumer group's filter or order changes. Unless it returns true, the consumer's session and its
@@ -63,7 +63,7 @@ export interface Nack {
    * Only used with `isReleased`. Set if the consumer does not recognize the event, which must go to another consumer.
    */
   readonly isDeclined?: boolean | undefined;
-  /** @internal Redelivers the event after `retryMs`, without counting an attempt. Requires cluster version 6. */
+  /** Redelivers the event after `retryMs`, without counting an attempt. Requires cluster version 6. */
   readonly isPostponed?: boolean | undefined;
 }
 
@@ -75,7 +75,7 @@ export interface Settlement {
   readonly extended: readonly number[];
   /** The subset of `extended` that is still waiting for a handler. */
   readonly held?: readonly number[] | undefined;
-  /** @internal Whether nobody waits for `acknowledged` to be committed, so that it can share a later log entry. */
+  /** Whether nobody waits for `acknowledged` to be committed, so that it can share a later log entry. */
   readonly isDeferrable?: boolean | undefined;
   /** Cancels the consumer's unused credit. */
   readonly cancelsCredit?: boolean | undefined;
@@ -83,7 +83,7 @@ export interface Settlement {
   readonly batch?: SubmittedBatch | undefined;
   /** The outcome of a webhook attempt. Webhooks settle one event at a time. */
   readonly report?: AttemptReport | undefined;
-  /** @internal Called if the stream's max-age will delete a refused event before it is due. */
+  /** Called if the stream's max-age will delete a refused event before it is due. */
   readonly onLongDelay?: (() => void) | undefined;
 }
 
@@ -110,7 +110,7 @@ export interface ConsumerHandle {
    * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
-  /** @internal Returns a promise if deliveries may be waiting only until their slots of a rate limit are committed. */
+  /** Returns a promise if deliveries may be waiting only until their slots of a rate limit are committed. */
   reserving?(): Promise<void> | undefined;
   /** Whether the event of a held delivery has been erased since. */
   isErased(delivery: number): boolean;

@@ -44,9 +44,8 @@ export type ConsumerGroupStats = RunnerStats & CountedStats;
 /** New settings for a consumer group or webhook, and the origin of their filter. */
 type SettingsChange = Pick<ConsumerGroup, 'settings' | 'limitedTo'> & {
   readonly webhook?: Partial<Webhook>;
-  /** @internal */
   readonly known?: KnownDefinitions;
-  /** @internal Their events are delivered even if the consumer group has passed them. */
+  /** Their events are delivered even if the consumer group has passed them. */
   readonly newKinds?: NewKinds | undefined;
 };
 
@@ -62,7 +61,6 @@ export class Consumers {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
     readonly deferred: DeferredProgress;
-    /** @internal */
     readonly matcher: CommitMatcher;
   };
   private readonly append: AppendProgress;
@@ -87,7 +85,7 @@ export class Consumers {
     return [...this.running.all.values()].some(({ runner }) => runner?.hasDeliveries);
   }
 
-  /** @internal Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
+  /** Applies a consumer group's deferred acknowledgements. Returns undefined if it has none. */
   catchUp(name: string): Promise<unknown> | undefined {
     const stored = this.options.group.state.machine.groups.get(name)?.name ?? name;
     const local = this.groups.get(stored);
@@ -111,7 +109,7 @@ export class Consumers {
     return { ...stats, ...(heldKeys > 0 && { heldKeys }), ...(postponed > 0 && { postponed }) };
   }
 
-  /** @internal `stats` is the result of {@link count}. */
+  /** `stats` is the result of {@link count}. */
   healthOf(state: ConsumerGroup, stats: ConsumerGroupStats): GroupHealth {
     const { group, clock } = this.options;
     const waits = this.groups.get(state.name)?.runner?.waits;
@@ -119,7 +117,7 @@ export class Consumers {
     return healthOf({ group: state, stats, waits, incarnation: group.incarnation, maxAgeMs, clock });
   }
 
-  /** @internal Lowers the first retained counter, so that a removal drops few waiting jobs and no unrecorded replay. */
+  /** Lowers the first retained counter, so that a removal drops few waiting jobs and no unrecorded replay. */
   async firstToKeep(wanted: number): Promise<number> {
     return await this.recordReplays(limitExpiringJobs(this.log, wanted));
   }
@@ -229,7 +227,7 @@ export class Consumers {
   }
 
   /**
-   * @internal Replays or drops a consumer group's missed events, and returns their number. `authorize` is called when
+   * Replays or drops a consumer group's missed events, and returns their number. `authorize` is called when
    * earlier changes have ended.
    */
   resolveMissed(name: string, isReplay: boolean, authorize: () => void): Promise<number> {
@@ -247,17 +245,15 @@ export class Consumers {
     });
   }
 
-  /** @internal */
   get passed(): PassedEvents {
     return new PassedEvents(this.log, this.options.clock);
   }
 
-  /** @internal Whether a change of the filter or the order can be recorded in the consumer group's ledger. */
+  /** Whether a change of the filter or the order can be recorded in the consumer group's ledger. */
   keepsLedger({ webhook, ledger }: ConsumerGroup): boolean {
     return webhook === undefined && this.options.activeVersion.has(FEATURES.missedEvents) && !isLedgerFull(ledger);
   }
 
-  /** @internal */
   canReorder(state: ConsumerGroup, settings: Pick<GroupSettings, 'orderBy'>): boolean {
     return this.keepsLedger(state) || !regroupsCursors(state, settings);
   }

@@ -25,13 +25,13 @@ export interface Job {
   readonly nextTryMs: number;
   /** The name or address of the consumer that holds the event. */
   readonly consumer: string;
-  /** @internal Absent while the job runs. A leader older than 0.4.0 omits this field and the next three. */
+  /** Absent while the job runs. A leader older than 0.4.0 omits this field and the next three. */
   readonly reason?: JobReason | undefined;
-  /** @internal A namespace or a tag. Empty with the orders `all` and `none`. */
+  /** A namespace or a tag. Empty with the orders `all` and `none`. */
   readonly key?: string;
-  /** @internal The number of unsettled events that wait for this job. */
+  /** The number of unsettled events that wait for this job. */
   readonly behind?: number;
-  /** @internal If false, `behind` is a lower bound. */
+  /** If false, `behind` is a lower bound. */
   readonly behindComplete?: boolean;
 }
 

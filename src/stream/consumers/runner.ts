@@ -40,15 +40,14 @@ export interface RunnerStats {
   /** The number of events that wait because no connected consumer recognizes them. */
   readonly declined: number;
   readonly skipped: number;
-  /** @internal Ready events that wait for the rate limit. This count and the next two are absent if they are 0. */
+  /** Ready events that wait for the rate limit. This count and the next two are absent if they are 0. */
   readonly throttled?: number;
-  /** @internal */
   readonly postponed?: number;
-  /** @internal Ordering keys that parked events hold. */
+  /** Ordering keys that parked events hold. */
   readonly heldKeys?: number;
-  /** @internal Set if waiting jobs leave no room for new events. */
+  /** Set if waiting jobs leave no room for new events. */
   readonly isFull?: true;
-  /** @internal Why deliveries have paused until there is disk space. */
+  /** Why deliveries have paused until there is disk space. */
   readonly blockedReason?: string;
 }
 

@@ -1,7 +1,7 @@
 /** Tracks the memory used by the unsettled events of a node's consumer groups, or of its webhooks. */
 export class GroupMemory {
   bytes = 0;
-  /** @internal The memory of unloaded events (see `Backoffs`), which `bytes` excludes. */
+  /** The memory of unloaded events (see `Backoffs`), which `bytes` excludes. */
   unloadedBytes = 0;
   /** One-shot callbacks that run when memory is freed. */
   readonly waiting = new Set<() => void>();

@@ -33,9 +33,7 @@ export interface ScheduleObserver {
   holdsRetention(hold: RetentionHold): void;
   /** Called when due events temporarily cannot be released. */
   releaseFailed(error: FlotillaError): void;
-  /** @internal */
   recurringRan?(events: number): void;
-  /** @internal */
   recurringPaused?(name: string, reason: string): void;
 }
 

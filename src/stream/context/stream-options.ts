@@ -33,7 +33,6 @@ export interface StreamsBudget {
    */
   readonly purges: Semaphore;
   readonly listenerBuffer: ListenerBuffer;
-  /** @internal */
   readonly matches: MatchMemory;
 }
 
@@ -53,11 +52,10 @@ export interface StreamOptions {
   readonly initialSettings?: InitialSettings;
   /** How often the leader checks retention. Default: `LIMITS.retentionCheckMs`. */
   readonly retentionCheckMs?: number;
-  /** @internal How long a purge waits for further erasures. Default and minimum: `LIMITS.purgeDelayMs`. */
+  /** How long a purge waits for further erasures. Default and minimum: `LIMITS.purgeDelayMs`. */
   readonly purgeDelayMs?: number;
-  /** @internal Set if retention waits for a continuous backup. */
+  /** Set if retention waits for a continuous backup. */
   readonly backupHold?: () => BackupHold;
-  /** @internal */
   readonly accounts?: KnownAccounts;
   readonly streamObserver?: StreamObserver;
   readonly onFatal: (error: unknown) => void;

@@ -28,7 +28,6 @@ export interface ErasureRequest {
   readonly selector: ErasureSelector;
   readonly account: string;
   readonly reason: string;
-  /** @internal */
   readonly maxEvents?: number | undefined;
 }
 
@@ -43,12 +42,9 @@ export interface EraserOptions {
   readonly events: EventLookup;
   readonly slices: TimeSlices;
   readonly scheduler: Pick<Scheduler, 'cancelling'>;
-  /** @internal */
   readonly recurring: Pick<RecurringSchedules, 'matching' | 'erasing'>;
   readonly consumers: Pick<Consumers, 'flushed'>;
-  /** @internal */
   readonly erasedKeys: ErasedKeys;
-  /** @internal */
   readonly activeVersion: StreamOptions['activeVersion'];
   readonly observer: ErasureObserver | undefined;
 }
@@ -75,7 +71,7 @@ export class Eraser {
     });
   }
 
-  /** @internal Counts the events that the selector's globs appear to cover, but do not match. */
+  /** Counts the events that the selector's globs appear to cover, but do not match. */
   async countSkipped(selector: ErasureSelector, terms: FilterTerms): Promise<number> {
     if (selector.ids !== undefined || skippedByGlobs(terms).next().done) return 0;
     return await this.exclusively(async () => (await this.select(selector)).countOthers(skippedByGlobs(terms)));
@@ -170,7 +166,7 @@ export class Eraser {
     return selection;
   }
 
-  /** @internal Runs while no erasure does. */
+  /** Runs while no erasure does. */
   async exclusively<Result>(run: () => Promise<Result>): Promise<Result> {
     if (this.queued > LIMITS.waitingErasures)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many erasures are waiting on this stream; try again');

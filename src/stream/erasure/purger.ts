@@ -17,9 +17,9 @@ export interface PurgeProgress {
   readonly purgedThrough: LogIndex;
   /** The log bytes that the running purge has read or rewritten. */
   readonly processedBytes: number;
-  /** @internal The time until a purge that waits for further erasures starts, or 0. */
+  /** The time until a purge that waits for further erasures starts, or 0. */
   readonly startsInMs: number;
-  /** @internal The retained events that a faulty purge has removed from this replica. */
+  /** The retained events that a faulty purge has removed from this replica. */
   readonly lost: readonly CounterRange[];
   /** For how long a purge has been due in this process, or 0 if none is. */
   readonly pendingMs: number;

@@ -16,7 +16,6 @@ const THROTTLE_STEP_MS = 5;
 /** Runs queries on the index of a stream, and decides whether they wait for its {@link Indexer} or scan the log. */
 export class EventIndex {
   readonly log: IndexedLog;
-  /** @internal */
   readonly links: LinkReader;
   private readonly options: EventIndexOptions;
   private readonly indexer: Indexer;
@@ -45,12 +44,10 @@ export class EventIndex {
     return this.indexer.status.lagEvents;
   }
 
-  /** @internal */
   get progress(): string {
     return this.indexer.status.progress;
   }
 
-  /** @internal */
   isShort(span: Span): boolean {
     return this.indexer.status.isShort(span);
   }
@@ -69,7 +66,6 @@ export class EventIndex {
   /**
    * Waits for a build, before a request has any effect or response. Returns undefined if there is none. Rejects with
    * {@link IndexNotReady} if the leader should serve the request, or if the wait would be long.
-   * @internal
    */
   admit(waiter: Waiter, through: number = this.log.state.appliedIndex): Promise<void> | undefined {
     const target = Math.min(through, this.log.state.appliedIndex);
@@ -83,7 +79,6 @@ export class EventIndex {
 
   /**
    * Runs a lookup that has no reader's budget. If it may have to scan a long log, only a few run at once.
-   * @internal
    */
   limitScans<Result>(lookUp: () => Promise<Result>): Promise<Result> {
     const { budget } = this.options;
@@ -93,7 +88,7 @@ export class EventIndex {
     return lookUp().finally(() => budget.fallbackScans--);
   }
 
-  /** @internal Like {@link query}, but never waits for a build. Use it if the log can answer cheaply too. */
+  /** Like {@link query}, but never waits for a build. Use it if the log can answer cheaply too. */
   queryAvailable<Result>(
     through: number,
     run: (view: IndexView) => Result | Promise<Result>,

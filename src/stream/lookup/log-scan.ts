@@ -12,9 +12,9 @@ export interface ScannedLog {
   readonly group: StreamGroup;
   readonly index: EventIndex;
   readonly slices: TimeSlices;
-  /** @internal Consumer groups leave this out, because their events and ordering keys must not change. */
+  /** Consumer groups leave this out, because their events and ordering keys must not change. */
   readonly withAddedTags?: boolean;
-  /** @internal See `SearchOptions.limit`. */
+  /** See `SearchOptions.limit`. */
   readonly limit?: number;
 }
 

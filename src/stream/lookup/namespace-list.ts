@@ -22,11 +22,11 @@ export interface NamespaceListing {
    * committed records.
    */
   readonly range?: { readonly first: LogIndex; readonly last: LogIndex; readonly beforeCounter: number } | undefined;
-  /** @internal A resumed listing keeps its end, unless retention has removed events, which could hide a name in use. */
+  /** A resumed listing keeps its end, unless retention has removed events, which could hide a name in use. */
   readonly began?: { readonly commitIndex: LogIndex; readonly firstCounter: number };
-  /** @internal The caller stops after this many names, unless it is 0. */
+  /** The caller stops after this many names, unless it is 0. */
   readonly expected?: number;
-  /** @internal Each skipped name is deducted. Once it is negative, the listing ends early, and its rows are invalid. */
+  /** Each skipped name is deducted. Once it is negative, the listing ends early, and its rows are invalid. */
   readonly budget?: { names: number };
 }
 

@@ -30,7 +30,6 @@ export interface FailureInfo extends Pick<ProjectionFailure, 'eventId' | 'sinceM
   readonly message: string;
   readonly lastMs: number;
   readonly attempts: number;
-  /** @internal */
   readonly endsRun?: true;
 }
 
@@ -92,13 +91,13 @@ export class ProjectionMonitor {
     this.checkpoints = checkpoints;
   }
 
-  /** @internal Commits a deferred checkpoint. Call this before reporting it or basing a change on it. */
+  /** Commits a deferred checkpoint. Call this before reporting it or basing a change on it. */
   catchUp(projection: Projection): Promise<void> {
     const end = this.options.group.state.machine.lastCounter;
     return this.checkpoints.catchUp(projection, async (now) => (await this.search(now)).through < end);
   }
 
-  /** @internal False if the stream was restored since without an ancestry record, so that ids may have been reused. */
+  /** False if the stream was restored since without an ancestry record, so that ids may have been reused. */
   sharesHistory({ incarnation }: Projection): boolean {
     const { group } = this.options;
     return incarnation === group.incarnation || group.state.machine.ancestry.descendsFrom(incarnation);

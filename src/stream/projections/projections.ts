@@ -42,14 +42,14 @@ export class Projections {
     return projectionNamed(this.options.group.state.machine.projections, name);
   }
 
-  /** @internal Resolves only if no record up to the committed `index` has ended an epoch. Works on any replica. */
+  /** Resolves only if no record up to the committed `index` has ended an epoch. Works on any replica. */
   async requireEpoch(epoch: number, index: LogIndex): Promise<void> {
     const { state } = this.options.group;
     if (state.appliedIndex < index) await state.reached(index);
     this.requireAppliedEpoch(epoch, index);
   }
 
-  /** @internal Like {@link requireEpoch}, for an `index` that this replica has applied. */
+  /** Like {@link requireEpoch}, for an `index` that this replica has applied. */
   requireAppliedEpoch(epoch: number, index: LogIndex): void {
     const { state } = this.options.group;
     // An epoch is a log index, so it identifies its projection.

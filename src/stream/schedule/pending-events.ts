@@ -29,9 +29,8 @@ export interface PendingSelection {
   /** Selects only events that are due by this time. */
   readonly dueByMs?: number;
   readonly namespaces?: Pick<NamespaceFilter, 'matches'>;
-  /** @internal Selects only events with a lower counter. */
+  /** Selects only events with a lower counter. */
   readonly endCounter?: number | undefined;
-  /** @internal */
   readonly matches?: (event: Event) => boolean;
   readonly limit?: number;
   /** Ends the page early when it returns false. */

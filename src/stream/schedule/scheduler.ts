@@ -110,7 +110,7 @@ export class Scheduler {
     return hold?.counter ?? wanted;
   }
 
-  /** @internal Skips blanks, which stay on the schedule if they were restored without their erasure. */
+  /** Skips blanks, which stay on the schedule if they were restored without their erasure. */
   async oldestPendingBelow(
     end: number,
     onBlanks?: (blanks: readonly ScheduleKey[]) => Promise<void>,

@@ -89,7 +89,6 @@ interface Columns {
   /** Each event's keys and values, alternating. */
   readonly metadata: readonly (readonly string[] | undefined)[] | undefined;
   readonly tags: TagsColumn | undefined;
-  /** @internal */
   readonly occurrences: OccurrencesColumn | undefined;
   readonly schedules: DataView | undefined;
 }
@@ -138,7 +137,7 @@ export class BodyReader {
     return new Uint8Array(data.buffer, data.byteOffset + offsetOf(lengths, position), this.dataLengthOf(position));
   }
 
-  /** @internal Decodes the data as UTF-8, if possible without creating a view of it. */
+  /** Decodes the data as UTF-8, if possible without creating a view of it. */
   textOf(position: number): string {
     const { data, lengths } = this.columns;
     if (!(data instanceof DataBlocks))
@@ -179,7 +178,6 @@ export class BodyReader {
     return tags === undefined ? undefined : tagsAt(tags, position);
   }
 
-  /** @internal */
   occurredAtOf(position: number): number | undefined {
     const { occurrences } = this.columns;
     return occurrences && occurrenceAt(occurrences, position);

@@ -88,7 +88,7 @@ function writeAttributes(sink: ByteSink, event: Event): void {
 }
 
 /**
- * @internal Like {@link writeRow} for the only event of a checked batch, but copies its metadata and data without
+ * Like {@link writeRow} for the only event of a checked batch, but copies its metadata and data without
  * decoding them. Returns undefined, and writes nothing, if the batch is compressed or has flags or times.
  */
 export function transcodeRow(

@@ -70,9 +70,9 @@ export function requireAtMost(maxEvents: number | undefined, events: number): vo
 export interface ErasureSelector {
   readonly ids: readonly EventId[] | undefined;
   readonly filter: Filter;
-  /** @internal Whether it tests the timestamp or the parent, which differ between an event and its copies. */
+  /** Whether it tests the timestamp or the parent, which differ between an event and its copies. */
   readonly testsOrigin?: boolean | undefined;
-  /** @internal Whether it tests the timestamp, which differs between the occurrences of a recurring schedule. */
+  /** Whether it tests the timestamp, which differs between the occurrences of a recurring schedule. */
   readonly testsTime?: boolean | undefined;
 }
 

@@ -78,7 +78,7 @@ function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
   return filterOfQuery(query, conditions);
 }
 
-/** @internal Matches the events of a compiled query that satisfy all conditions. */
+/** Matches the events of a compiled query that satisfy all conditions. */
 export function filterOfQuery({ namespaces, items }: Query, conditions: readonly EventCondition[] = []): Filter {
   if (items === undefined && conditions.length === 0) return { namespaces };
   return {

@@ -71,12 +71,12 @@ export class ConsumerGroups {
     this.generation = generation;
   }
 
-  /** @internal Increases when anything but progress may have changed. It is not part of the state. */
+  /** Increases when anything but progress may have changed. It is not part of the state. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** @internal Returns the names of the consumer groups that have made progress since the last call. */
+  /** Returns the names of the consumer groups that have made progress since the last call. */
   takeProgressed(): string[] {
     const names = [...this.#progressed];
     if (names.length > 0) this.#progressed.clear();

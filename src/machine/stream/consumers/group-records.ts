@@ -31,26 +31,23 @@ export interface GroupProgress {
   readonly skipped: number;
   /** The counters of the parked copies whose replayed events are now settled. */
   readonly replayed?: readonly CounterRange[];
-  /** @internal The counters of the replayed copies that `skipped` includes. */
+  /** The counters of the replayed copies that `skipped` includes. */
   readonly expired?: readonly number[];
   /**
    * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
    * deletes the cursor if its counter is 0.
    */
   readonly deferred?: readonly NamespaceCursor[];
-  /** @internal Settled events that go to the ledger, because they were in flight when it changed. */
+  /** Settled events that go to the ledger, because they were in flight when it changed. */
   readonly detached?: readonly CounterRange[];
-  /** @internal The number of entries in `failed` that only postpone their events. */
+  /** The number of entries in `failed` that only postpone their events. */
   readonly postponed?: number;
-  /** @internal */
   readonly skippedMs?: number;
-  /** @internal */
   readonly countedBefore?: number;
-  /** @internal */
   readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];
-  /** @internal Replaces all other fields if `group` is empty. */
+  /** Replaces all other fields if `group` is empty. */
   readonly projection?: SharedCheckpoint;
 }
 
@@ -73,11 +70,8 @@ export type GroupChange =
       readonly position: number;
       readonly webhook?: Webhook;
       readonly limitedTo?: readonly string[];
-      /** @internal */
       readonly grows?: boolean;
-      /** @internal */
       readonly start?: number;
-      /** @internal */
       readonly known?: KnownDefinitions;
     }
   /** Updates a consumer group. Omitted fields are unchanged. */
@@ -92,20 +86,18 @@ export type GroupChange =
       readonly limitedTo?: readonly string[];
       readonly webhook?: Partial<Webhook>;
       readonly isPaused?: boolean;
-      /** @internal */
       readonly known?: KnownDefinitions;
-      /** @internal Ignored unless the consumer group still has this generation. */
+      /** Ignored unless the consumer group still has this generation. */
       readonly ledger?: LedgerChange & { readonly generation: number };
-      /** @internal Adds to the state's field of this name, except for copies that are no longer being replayed. */
+      /** Adds to the state's field of this name, except for copies that are no longer being replayed. */
       readonly expiring?: readonly number[];
-      /** @internal See {@link ERROR_ERASURE_MARK}. */
+      /** See {@link ERROR_ERASURE_MARK}. */
       readonly erasesErrors?: true;
     }
   | {
       readonly action: 'reset';
       readonly name: string;
       readonly position: number;
-      /** @internal */
       readonly start?: number;
     }
   | { readonly action: 'delete'; readonly name: string };

@@ -19,9 +19,8 @@ export interface GroupSettings extends Readonly<Record<GroupSettingName, number>
   readonly orderBy?: readonly OrderRule[];
   /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
   readonly derivedOrder?: true;
-  /** @internal Requires cluster version 6, as does `holdOnPark`. */
+  /** Requires cluster version 6, as does `holdOnPark`. */
   readonly rateLimit?: GroupRateLimit;
-  /** @internal */
   readonly holdOnPark?: true;
 }
 
@@ -46,11 +45,9 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly deferred?: readonly NamespaceCursor[];
   /** While set, nothing is delivered, but consumers keep their leases. Requires cluster version 4. */
   readonly isPaused?: boolean;
-  /** @internal The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
+  /** The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
   readonly start?: number;
-  /** @internal */
   readonly ledger?: FilterLedger;
-  /** @internal */
   readonly known?: KnownDefinitions;
   readonly failed: readonly FailedEvent[];
   readonly acknowledged: number;
@@ -63,7 +60,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   /** The number of events being replayed. */
   readonly replaying: number;
   /**
-   * @internal The counters of replayed copies that retention has removed or is about to, ascending. Each stays until
+   * The counters of replayed copies that retention has removed or is about to, ascending. Each stays until
    * its event is settled or counted as skipped. Requires cluster version 7.
    */
   readonly expiring?: readonly number[];
@@ -72,13 +69,12 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   /** The number of events that retention removed before they were settled. */
   readonly skipped: number;
   /**
-   * @internal `skipped` includes the removed events of deferred keys before this counter. One number replaces moving
+   * `skipped` includes the removed events of deferred keys before this counter. One number replaces moving
    * thousands of cursors with each removal. Requires cluster version 7.
    */
   readonly countedBefore?: number;
-  /** @internal When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
+  /** When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
   readonly skippedMs?: number;
-  /** @internal */
   readonly rateUsage?: RateUsage;
 }
 

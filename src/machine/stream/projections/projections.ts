@@ -16,7 +16,7 @@ export interface Projection extends FilterOrigin, Tracking {
   readonly pending: 'create' | 'rebuild' | 'seek' | '';
   /** An event id, or empty for the start of the stream. */
   readonly checkpoint: string;
-  /** @internal The checkpoint according to the `projection` records alone, if a shared checkpoint has replaced it. */
+  /** The checkpoint according to the `projection` records alone, if a shared checkpoint has replaced it. */
   readonly recorded?: string;
   /**
    * The log index of the record that last changed the generation, the instance or the selected events. Changes that
@@ -28,9 +28,7 @@ export interface Projection extends FilterOrigin, Tracking {
   readonly leaseMs: number;
   /** The account that holds the lease. Absent in an unsecured cluster. Requires cluster version 5. */
   readonly owner?: string;
-  /** @internal */
   readonly known?: KnownDefinitions;
-  /** @internal */
   readonly coverage?: Coverage;
 }
 
@@ -100,9 +98,8 @@ export interface ProjectionFailure {
 
 /** The content of a `projection` record. Each change is a compare-and-set on `epoch`, which is 0 for a new name. */
 export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> & {
-  /** @internal */
   readonly known?: KnownDefinitions;
-  /** @internal With this, `missed` replaces the stored value even if it is absent. */
+  /** With this, `missed` replaces the stored value even if it is absent. */
   readonly coverage?: Coverage;
 } & (
     | ({ readonly action: 'begin' } & FilterOrigin &
@@ -111,9 +108,9 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> & {
     | ({
         readonly action: 'commit';
         readonly expected: string;
-        /** @internal The expected checkpoint, if it is a shared one. `expected` then refers to `recorded`. */
+        /** The expected checkpoint, if it is a shared one. `expected` then refers to `recorded`. */
         readonly shared?: string;
-        /** @internal Set if the change only updates `recorded`. */
+        /** Set if the change only updates `recorded`. */
         readonly isRepeat?: true;
       } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }

@@ -34,7 +34,7 @@ export interface ScheduleUpdate {
   readonly keys: readonly ScheduleKey[];
   /** No other event that was pending at `through` has a lower key. A cancellation omits this field. */
   readonly next?: ScheduleKey;
-  /** @internal If present, the update advances recurring schedules instead, and has no keys. */
+  /** If present, the update advances recurring schedules instead, and has no keys. */
   readonly runs?: readonly RecurringRun[];
 }
 
@@ -48,7 +48,7 @@ export interface EncodedScheduleUpdate extends Pick<ScheduleUpdate, 'through'> {
   readonly payload: Uint8Array;
   /** Whether retention is waiting for a pending event. */
   readonly freesSpace?: boolean;
-  /** @internal Whether the update has `runs`. */
+  /** Whether the update has `runs`. */
   readonly isRecurring?: boolean;
 }
 

@@ -23,7 +23,6 @@ import type { CommittedLog } from '../../base/ports.js';
 
 export interface CountedLog extends CommittedLog {
   readonly begin: LogTail;
-  /** @internal */
   indexOfCounter(counter: Counter): Promise<LogIndex | undefined>;
 }
 

@@ -21,9 +21,9 @@ export interface SearchOptions {
   /** The caller expects to stop after about this many events. */
   readonly limit?: number;
   readonly slices?: TimeSlices;
-  /** @internal Default: `slices`. */
+  /** Default: `slices`. */
   readonly waiter?: Waiter;
-  /** @internal Whether the tags that were added before the search started count. */
+  /** Whether the tags that were added before the search started count. */
   readonly withAddedTags?: boolean | undefined;
 }
 

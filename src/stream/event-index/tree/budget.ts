@@ -31,7 +31,7 @@ export class IndexBudget {
   /** The memory tables of rebuilds, which `LIMITS.indexTablesBytes` does not count. */
   readonly rebuilds = new Semaphore(1);
   readonly blocks = new BlockQueues();
-  /** @internal The lookups that are scanning a log because its index cannot be written. */
+  /** The lookups that are scanning a log because its index cannot be written. */
   fallbackScans = 0;
   private readonly clock: Clock;
   /** The size of each user's memory tables. */
@@ -53,7 +53,7 @@ export class IndexBudget {
     return this.tableBytes >= LIMITS.indexTablesBytes;
   }
 
-  /** @internal Whether the memory stays exhausted until a failed write succeeds. */
+  /** Whether the memory stays exhausted until a failed write succeeds. */
   get isStuck(): boolean {
     return this.isExhausted && [...this.users.keys()].some(({ failure }) => failure !== undefined);
   }

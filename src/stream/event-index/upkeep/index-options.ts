@@ -13,7 +13,7 @@ export interface IndexedLog extends CountedLog {
   readonly leader: ActorId | undefined;
   readonly hasLeaderContact: boolean;
   readonly membership: { readonly voters: readonly ActorId[] };
-  /** @internal See `RaftGroup.avoidLeading`. */
+  /** See `RaftGroup.avoidLeading`. */
   avoidLeading(avoids: boolean): void;
   readonly incarnation: string;
   readonly storedBytes: number;
@@ -24,9 +24,7 @@ export interface IndexedLog extends CountedLog {
     readonly appliedBytes: number;
     readonly machine: {
       readonly nextCounter: number;
-      /** @internal */
       readonly links?: LinkDirectory | undefined;
-      /** @internal */
       readonly ancestry: Ancestry;
     };
   };
