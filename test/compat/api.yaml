@@ -2874,16 +2874,16 @@ types:
           }
       }
   $Event_2:
-    contentType: [ string, undefined ]
+    contentType: string
     data: Uint8Array
     deliverAt?: number
     id: $EventId
-    metadata: [ undefined, { Map<0>: string, Map<1>: string } ]
+    metadata: { Map<0>: string, Map<1>: string }
     namespace: string
-    parentId: [ $EventId, undefined ]
+    parentId: $EventId
     tags?: { Array<0>: string }
     timestampMs: number
-    type: [ string, undefined ]
+    type: string
   $ExpectedLast:
     id: [ "null", string ]
     namespace: string
@@ -4011,16 +4011,6 @@ types:
     streams: number
     term: number
     version: string
-  $NonDurableEvent:
-    contentType: [ string, undefined ]
-    data: Uint8Array
-    deliverAt?: number
-    metadata: [ undefined, { Map<0>: string, Map<1>: string } ]
-    namespace: string
-    parentId: [ $EventId, undefined ]
-    tags?: { Array<0>: string }
-    timestampMs: number
-    type: [ string, undefined ]
   $NonDurableEventJson:
     contentType?: string
     data?: string
@@ -4474,7 +4464,25 @@ types:
   $ReadPart:
     - $ReadStarted_2
     - { batches: { Array<0>: Uint8Array }, kind: '"batches"' }
-    - { dropped: number, events: { Array<0>: $NonDurableEvent }, kind: '"non-durable"' }
+    - {
+        dropped: number,
+        events:
+          {
+            Array<0>:
+              {
+                contentType: string,
+                data: Uint8Array,
+                deliverAt?: number,
+                metadata: { Map<0>: string, Map<1>: string },
+                namespace: string,
+                parentId: $EventId,
+                tags?: { Array<0>: string },
+                timestampMs: number,
+                type: string
+              }
+          },
+        kind: '"non-durable"'
+      }
     - { events: { Array<0>: $Event_2 }, kind: '"events"' }
     - { gathered: { Array<0>: Uint8Array }, kind: '"gathered"' }
     - { id: $EventId, kind: '"checkpoint"' }
@@ -5359,9 +5367,9 @@ types:
     depth: number
     id: $EventId
     namespace: string
-    parentId: [ $EventId, undefined ]
+    parentId: $EventId
     timestampMs: number
-    type: [ string, undefined ]
+    type: string
   $TypedClient:
     (class): "true"
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
