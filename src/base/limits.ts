@@ -416,7 +416,7 @@ export const LIMITS = {
   scrubReadBytes: 256 * KiB,
   /** Namespaces counted in one pass over unindexed records. More require another pass. */
   talliedNamespaces: 65536,
-  /** Open traces per node, each of which can hold about 2 MiB. */
+  /** Open traces per node, each of which can hold about 2 MiB. Further ones wait. */
   openTraces: 128,
   /** Events per trace. */
   tracedEvents: 10_000,

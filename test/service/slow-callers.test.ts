@@ -8,6 +8,7 @@ import { TraceUseCases } from '../../src/service/read/traces.js';
 import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
 import { StreamUseCases } from '../../src/service/streams/stream-use-cases.js';
 import { packBody } from '../../src/wire/index.js';
+import { toArray } from '../cluster/compat/to-array.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
@@ -45,8 +46,8 @@ async function node() {
     readResources,
     append,
     list: (caller: Caller, limit = 0) => namespaces(caller, { stream: '', limit }, new AbortController().signal),
-    trace: (id: string, up: boolean, caller = SLOW) =>
-      trace(caller, { stream: '', id, up }, new AbortController().signal),
+    trace: (id: string, up: boolean, caller = SLOW, signal = new AbortController().signal) =>
+      trace(caller, { stream: '', id, up }, signal),
   };
 }
 
@@ -65,16 +66,38 @@ for (const kind of ['listings', 'traces', 'upward traces'])
     assert.equal(counters.length, NAMES.length);
   });
 
-test('stalled traces are limited, and leave room for another key', async (t) => {
+test('traces beyond the limit wait for stalled ones, which leave room for another key', async (t) => {
   const { trace } = await node();
-  const start = (caller: Caller) => {
-    const pages = trace('99.1', true, caller);
-    t.after(() => pages.return());
-    return pages.next();
-  };
-  for (let count = 0; count < LIMITS.openTraces; count++) await start(SLOW);
-  await assert.rejects(start(SLOW), REFUSED);
-  assert.equal((await start(OTHER)).done, false);
+  const stalled = Array.from({ length: LIMITS.openTraces }, () => trace('99.1', true));
+  const [waiting, cancelling] = [trace('99.1', true), new AbortController()];
+  t.after(() => Promise.all([...stalled, waiting].map((pages) => pages.return())));
+  for (const pages of stalled) await pages.next();
+  const cancelled = trace('99.1', true, SLOW, cancelling.signal).next();
+  let hasStarted = false;
+  const started = waiting.next().finally(() => {
+    hasStarted = true;
+  });
+
+  // These are more than the reserve holds at once.
+  const others = Array.from({ length: LIMITS.openTraces }, () => toArray(trace('3.1', true, OTHER)));
+  for (const parts of await Promise.all(others)) assert.equal(parts.flatMap(({ events }) => events).length, 3);
+  assert.equal(hasStarted, false);
+
+  cancelling.abort();
+  await assert.rejects(cancelled, { code: 'CANCELLED' });
+  await stalled[0]?.return();
+  assert.equal((await started).done, false);
+});
+
+test('waiting traces count as open reads', async () => {
+  const { trace, readResources } = await node();
+  const stalled = Array.from({ length: LIMITS.openTraces }, () => trace('99.1', true));
+  for (const pages of stalled) await pages.next();
+  for (let count = stalled.length + 1; count < LIMITS.openReads; count++) readResources.enter(SLOW);
+  const waiting = toArray(trace('3.1', true));
+  await assert.rejects(trace('3.1', true).next(), REFUSED);
+  await Promise.all(stalled.map((pages) => pages.return()));
+  assert.equal((await waiting).length, 3);
 });
 
 test('a stalled listing closes its cursors, and resumes with the same limit and the same events', async (t) => {

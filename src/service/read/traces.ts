@@ -5,7 +5,7 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
-import { CallerShares } from '../auth/caller-shares.js';
+import { CallerSlots } from '../auth/caller-slots.js';
 import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from '../routing/dispatcher.js';
 import { getEvent, readEvent } from '../streams/events.js';
 import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
@@ -33,45 +33,35 @@ export class TraceUseCases {
   readonly trace: IteratedCall<TraceRequest, TracePart>;
   private readonly streams: Streams;
   /** A trace keeps the state of its search while its caller is slow. */
-  private readonly open = new CallerShares();
+  private readonly open = new CallerSlots(LIMITS.openTraces);
   private readonly readResources: ReadResources;
 
   constructor(streams: Streams, readResources: ReadResources, dispatcher: Dispatcher) {
     this.streams = streams;
     this.readResources = readResources;
-    this.trace = iterated(dispatcher.registerStreaming(OPERATIONS.trace, (...call) => this.traceHere(...call)));
+    const trace = dispatcher.registerStreaming<TraceRequest, TracePart>(OPERATIONS.trace, (context, request) => {
+      const { caller, signal } = context;
+      // A waiting trace counts as an open read, which limits the queue.
+      return readResources.admit(() => this.open.run(caller, signal, () => this.traceHere(context, request)), caller);
+    });
+    this.trace = iterated(trace);
   }
 
-  private async traceHere(
-    { caller, scope, sink, signal }: StreamingContext<TracePart>,
-    request: TraceRequest,
-  ): Promise<void> {
+  private async traceHere({ scope, sink, signal }: StreamingContext<TracePart>, request: TraceRequest): Promise<void> {
     const { readResources, streams } = this;
-    if (!this.open.admits(caller, 1, LIMITS.openTraces))
-      throw new FlotillaError(
-        'TOO_MANY_REQUESTS',
-        `this node has reached its limit of ${LIMITS.openTraces} open traces; try again or use another node`,
-      );
-    readResources.enter(caller);
-    this.open.add(caller, 1);
-    try {
-      const stream = await findStream(streams, request.stream);
-      const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
-      const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
-      const reader = new Reader(readResources, signal);
-      const { index: through } = await committedEnd(stream);
-      const event = await withLeaderHint(streams, stream, async () =>
-        tracedOf(await getEvent(request, stream, reader, scope), 0),
-      );
-      if (request.up !== true) await stream.index.admit({ patience: 'forward', signal });
-      const trace = { event, maxDepth, stream, reader, scope };
-      const pages = request.up === true ? upwards(trace) : reader.pageByPage(downwards(trace, through));
-      const parts = limited(pages, limit);
-      for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
-    } finally {
-      this.open.add(caller, -1);
-      readResources.leave(caller);
-    }
+    const stream = await findStream(streams, request.stream);
+    const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
+    const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
+    const reader = new Reader(readResources, signal);
+    const { index: through } = await committedEnd(stream);
+    const event = await withLeaderHint(streams, stream, async () =>
+      tracedOf(await getEvent(request, stream, reader, scope), 0),
+    );
+    if (request.up !== true) await stream.index.admit({ patience: 'forward', signal });
+    const trace = { event, maxDepth, stream, reader, scope };
+    const pages = request.up === true ? upwards(trace) : reader.pageByPage(downwards(trace, through));
+    const parts = limited(pages, limit);
+    for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
   }
 }
 
