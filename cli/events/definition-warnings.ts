@@ -1,7 +1,16 @@
-import { setTimeout as delay } from 'node:timers/promises';
+/** Warns of events that lack the version or the tags of their recorded definition. */
 import { FlotillaError, LIMITS, messageOf, shellCommand } from '../../src/base/index.js';
-import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import { CORRECTION_GUIDE, DefinitionCheck, type LabelSyntax, missingLabelsText } from '../../src/event/index.js';
+import type { FlotillaClient } from '../../src/client/index.js';
+import {
+  CORRECTION_GUIDE,
+  type DefinedLabels,
+  DefinitionCheck,
+  type LabeledEvent,
+  type LabelSyntax,
+  type MissingLabels,
+  missingLabelsText,
+  ReportedLabels,
+} from '../../src/event/index.js';
 import { warn } from '../io/output.js';
 
 const FLAGS: LabelSyntax = {
@@ -9,77 +18,45 @@ const FLAGS: LabelSyntax = {
   tag: (name) => shellCommand`--tag ${`${name}:VALUE`}`,
 };
 
-/** The caller may not read, or the node is too old to record definitions or to know the call. */
+/** The node is too old to record definitions, to know the call, or to skip it for a caller that may not read. */
 const NOTHING_TO_CHECK: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UPGRADE_NEEDED', 'FOREIGN_NODE']);
 
-/** The number of events that can wait for the definitions. Later ones are not checked until those arrive. */
-const WAITING_EVENTS = 65_536;
+/** The node compares the events while it appends them, so the warnings need no request. */
+export function warnOfMissingLabels(client: FlotillaClient, syntax = FLAGS): void {
+  const reported = new ReportedLabels();
+  client.advice.onMissingLabels = (missing) => {
+    if (reported.add(missing)) warnOf(missing, syntax);
+  };
+}
 
-const TOO_LATE = 'no response in time';
-
-type Labels = Pick<EventInput, 'namespace' | 'tags' | 'metadata'>;
-
-/**
- * Warns of events that lack the version or the tags of their recorded definition. Its one request runs beside the
- * appends, which never wait for it.
- */
-export class DefinitionWarnings {
-  private readonly client: FlotillaClient;
-  private readonly syntax: LabelSyntax;
-  private readonly stop = new AbortController();
-  private lookup: Promise<void> | undefined;
-  private check: DefinitionCheck | undefined;
-  /** Undefined once the lookup has ended. */
-  private waiting: Labels[] | undefined = [];
-  private hasEvents = false;
-  /** Why some events were not checked. */
-  private failure: string | undefined;
-
-  constructor(client: FlotillaClient, syntax = FLAGS) {
-    this.client = client;
-    this.syntax = syntax;
-  }
-
-  /** Sends the request, unless it has been sent. */
-  start(): void {
-    this.lookup ??= this.load();
-  }
-
-  /** Call {@link start} first. */
-  take(events: readonly Labels[]): void {
-    this.hasEvents ||= events.length > 0;
-    const { check, waiting } = this;
-    if (waiting === undefined && check === undefined) return;
-    for (const { namespace, tags, metadata } of events) {
-      if (waiting === undefined) {
-        const missing = check?.take({ namespace, tags, metadata: metadata instanceof Map ? metadata : undefined });
-        if (missing !== undefined) warn(`${missingLabelsText(missing, this.syntax)}. See ${CORRECTION_GUIDE}`);
-      } else if (waiting.length < WAITING_EVENTS) waiting.push({ namespace, tags, metadata });
-      else this.failure = TOO_LATE;
+/** Returns the check for a dry run, which has no receipts. */
+export function localLabelCheck(
+  client: FlotillaClient,
+  syntax: LabelSyntax,
+): (events: readonly LabeledEvent[]) => Promise<void> {
+  let check: DefinitionCheck | undefined;
+  return async (events) => {
+    if (events.length === 0) return;
+    check ??= new DefinitionCheck(await definitionsOf(client));
+    for (const event of events) {
+      const missing = check.take(event);
+      if (missing !== undefined) warnOf(missing, syntax);
     }
-  }
+  };
+}
 
-  /** Waits briefly for a lookup that is slower than the appends, and reports if events remain unchecked. */
-  async finish(): Promise<void> {
-    if (this.hasEvents && this.lookup !== undefined) {
-      await Promise.race([this.lookup, delay(LIMITS.definitionsWaitMs, undefined, { signal: this.stop.signal })]);
-      const failure = this.waiting === undefined ? this.failure : TOO_LATE;
-      if (failure !== undefined)
-        warn(`could not check whether events lack the version or tags of a recorded definition: ${failure}`);
-    }
-    this.stop.abort();
+async function definitionsOf(client: FlotillaClient): Promise<readonly DefinedLabels[]> {
+  const signal = AbortSignal.timeout(LIMITS.definitionsWaitMs);
+  try {
+    return await client.freeDefinitions(signal);
+  } catch (error) {
+    if (error instanceof FlotillaError && NOTHING_TO_CHECK.has(error.code)) return [];
+    const cause = signal.aborted ? 'no response in time' : messageOf(error);
+    warn(`could not check whether events lack the version or tags of a recorded definition: ${cause}`);
+    return [];
   }
+}
 
-  private async load(): Promise<void> {
-    try {
-      const definitions = await this.client.definitions({ signal: this.stop.signal });
-      if (definitions.length > 0) this.check = new DefinitionCheck(definitions);
-      else this.failure = undefined;
-    } catch (error) {
-      this.failure = error instanceof FlotillaError && NOTHING_TO_CHECK.has(error.code) ? undefined : messageOf(error);
-    }
-    const { waiting = [] } = this;
-    this.waiting = undefined;
-    this.take(waiting);
-  }
+function warnOf(missing: MissingLabels, syntax: LabelSyntax): void {
+  warn(`${missingLabelsText(missing, syntax)}. See ${CORRECTION_GUIDE}`);
 }

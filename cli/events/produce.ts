@@ -15,7 +15,7 @@ import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
-import { DefinitionWarnings } from './definition-warnings.js';
+import { warnOfMissingLabels } from './definition-warnings.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineAppender } from './line-appender.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
@@ -64,6 +64,7 @@ export function produceCommand(): Command {
       // Interactive use should fail fast, but a long input should survive a restart of the whole cluster.
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
     });
+    warnOfMissingLabels(client);
     process.exitCode = await new ProduceRun(client, job).run();
   });
 }
@@ -135,7 +136,6 @@ class ProduceRun {
   private readonly job: ProduceJob;
   private readonly output = new Output();
   private readonly lines: LineAppender<Receipt | undefined>;
-  private readonly definitions: DefinitionWarnings;
   private acknowledged = 0;
   /** The smallest number of nodes with subscribers that any non-durable batch reached. */
   private nodes = Number.POSITIVE_INFINITY;
@@ -147,7 +147,6 @@ class ProduceRun {
   constructor(client: FlotillaClient, job: ProduceJob) {
     this.client = client;
     this.job = job;
-    this.definitions = new DefinitionWarnings(client);
     this.lines = new LineAppender(
       (events) => this.send(events),
       (receipt, events) => this.print(receipt, events),
@@ -159,13 +158,9 @@ class ProduceRun {
     const ofLines = this.job.source !== 'arguments';
     let interruptedCode: number | undefined;
     try {
-      interruptedCode = await untilInterrupted(this.stop, async () => {
-        try {
-          await (ofLines ? this.produceLines() : this.produceArguments());
-        } finally {
-          await this.definitions.finish();
-        }
-      });
+      interruptedCode = await untilInterrupted(this.stop, () =>
+        ofLines ? this.produceLines() : this.produceArguments(),
+      );
     } catch (error) {
       if (ofLines) note(this.lines.progressText());
       throw error;
@@ -193,11 +188,7 @@ class ProduceRun {
 
   /** Resolves to undefined for non-durable events. */
   private async send(events: readonly EventInput[], conditions?: AppendOptions): Promise<Receipt | undefined> {
-    if (!this.job.nonDurable) {
-      const appended = this.client.append(events, conditions);
-      this.definitions.start();
-      return await appended;
-    }
+    if (!this.job.nonDurable) return await this.client.append(events, conditions);
     this.nodes = Math.min(this.nodes, await this.client.publish(events));
     return undefined;
   }
@@ -252,7 +243,6 @@ class ProduceRun {
     const lines = this.job.json ? events.map(jsonOf) : ids;
     if (lines.length > 0) await this.output.write(`${lines.join('\n')}\n`);
     await this.output.flush();
-    if (receipt !== undefined) this.definitions.take(events);
   }
 
   private where(): string {

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
 import { compileFilter } from '../../src/wire/index.js';
-import { DefinitionWarnings } from '../events/definition-warnings.js';
+import { localLabelCheck, warnOfMissingLabels } from '../events/definition-warnings.js';
 import { addFilterOptions, filterOf, warnOfTemplate } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
@@ -108,7 +108,8 @@ class CommandJob implements ImportJob {
   private readonly file: InputFile;
   private readonly stop = new AbortController();
   private readonly receivers: ImportReceiver[] = [];
-  private definitions: DefinitionWarnings | undefined;
+  /** Set in a dry run. */
+  private checkLabels: ReturnType<typeof localLabelCheck> | undefined;
   readonly omissions = new Omissions(warn);
   readonly signal = this.stop.signal;
   readonly keepParents: boolean;
@@ -126,7 +127,10 @@ class CommandJob implements ImportJob {
   execute(client: FlotillaClient): Promise<number> {
     const { name, checksum, json } = this.flags;
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
-    this.definitions = new DefinitionWarnings(client, MAP_FLAGS);
+    if (this.dryRun) this.checkLabels = localLabelCheck(client, MAP_FLAGS);
+    else warnOfMissingLabels(client, MAP_FLAGS);
+    // These two report the receivers as their result. Otherwise the list only serves a warning.
+    client.advice.listsOnlyIfFree = !(this.dryRun || json);
     return this.report(
       name === undefined ? new UnnamedImport(client, this) : new NamedImport(client, this, name, checksum),
     );
@@ -143,8 +147,7 @@ class CommandJob implements ImportJob {
     omissions.clearCounts();
     const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
     for await (const entries of entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions))) {
-      this.definitions?.start();
-      this.definitions?.take(entries.map(({ event }) => event));
+      await this.checkLabels?.(entries.map(({ event }) => event));
       yield entries;
     }
   }
@@ -155,7 +158,8 @@ class CommandJob implements ImportJob {
     for (const { kind, name } of receivers)
       warn(
         kind === 'hidden'
-          ? 'the stream has consumer groups or webhooks that this account may not list; they may receive the events'
+          ? 'the stream has consumer groups or webhooks that this account may not list, or only under a rate limit; ' +
+              'they may receive the events'
           : `${kind === 'group' ? 'consumer group' : kind} "${name}" ${verb} receive the imported events; ` +
               'to avoid that, add --map metadata.imported=true and make its handler skip such events, ' +
               'or, if it has no other work, create it after the import with --start end',
@@ -181,7 +185,6 @@ class CommandJob implements ImportJob {
       note(dryRun ? 'interrupted' : `interrupted: ${this.progressText(run)}`);
       return interruptedCode;
     }
-    await this.definitions?.finish();
     const { count, total = count } = counts;
     const text = dryRun ? `${count} events can be imported` : `Imported ${count} events`;
     const earlier = total > count ? `; other runs have imported ${total - count}` : '';

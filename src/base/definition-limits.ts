@@ -32,9 +32,7 @@ export const DEFINITION_LIMITS = {
   tagCheckDelayMs: 500,
   /** The result of a read or an append waits this long for a check that can only warn. */
   tagCheckWaitMs: 1000,
-  /** A node without a replica reuses the definitions that it fetched to check appends for this long. */
-  definitionsKnownMs: 1000,
-  /** How long a warning about an append waits for definitions from another process. */
+  /** How long a dry run of an import waits for the definitions. */
   definitionsWaitMs: 3000,
   /** The `Warning` headers about definitions in one response. Common proxies refuse more than 4 KiB of headers. */
   definitionWarnings: 3,

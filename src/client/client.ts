@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import type { DefinedLabels } from '../event/index.js';
 import { proto } from '../wire/index.js';
 import { Access } from './admin/access.js';
 import { addTags, type TagAddition } from './admin/added-tags.js';
@@ -14,7 +15,7 @@ import {
   exportErasures,
 } from './admin/erasure.js';
 import { listPage, type PageOptions } from './admin/list-page.js';
-import { definitionsOf, type RecordedDefinition } from './admin/recorded-definitions.js';
+import { definitionsOf, listDefinitions, type RecordedDefinition } from './admin/recorded-definitions.js';
 import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './admin/recurring.js';
 import {
   cancelScheduled,
@@ -33,7 +34,7 @@ import { type AggregateContext, SharedAggregateState } from './aggregates/shared
 import { discardSnapshots } from './aggregates/snapshots.js';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
 import { callWithRetry } from './connection/call-with-retry.js';
-import type { ClientContext } from './connection/client-context.js';
+import type { Advice, ClientContext } from './connection/client-context.js';
 import { ConnectionPool } from './connection/connection-pool.js';
 import { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
@@ -43,7 +44,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './consumers/consumer-group.js';
 import { type GroupInfo, infoOf } from './consumers/group-info.js';
 import type { GroupOptions } from './consumers/group-options.js';
-import { deleteImport, importsOf } from './imports/import-calls.js';
+import { deleteImport, importsOf, listImports } from './imports/import-calls.js';
 import type {
   ImportInfo,
   ImportOptions,
@@ -99,6 +100,8 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Manages the API keys, users and tokens of a secured cluster. */
   readonly access: Access;
   /** @internal */
+  readonly advice: Advice = {};
+  /** @internal */
   protected readonly context: AggregateContext;
   private readonly producer: Producer;
   private readonly commandTarget: CommandTarget<EventInput>;
@@ -120,6 +123,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const onConnected = (address: string): void => this.members.connected(address);
     const own = Object.assign({}, context, {
       aggregates: new SharedAggregateState(context.aggregateCacheBytes),
+      advice: this.advice,
       closing: this.closing.signal,
       workers: new RunningWorkers(),
       pool,
@@ -261,9 +265,15 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     return importedRanges(this.context, name, options);
   }
 
-  /** @internal For an import without a name. */
-  async receivers(options: CallOptions = {}): Promise<Receivers> {
-    return await Receivers.list(this.context, { signal: signalOf(options) });
+  /** @internal For an import without a name. A dry run may lack the permission that counting the receivers needs. */
+  async receivers({ dryRun, signal }: { dryRun: boolean; signal: AbortSignal }): Promise<Receivers> {
+    const count = dryRun ? undefined : (await listImports(this.context, '', signal)).receiverCount;
+    return await Receivers.list(this.context, { signal }, count);
+  }
+
+  /** @internal For a dry run. Empty if the caller may not read, or a rate limit would count the call. */
+  freeDefinitions(signal: AbortSignal): Promise<readonly DefinedLabels[]> {
+    return listDefinitions(this.context, signal, true);
   }
 
   /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */
@@ -369,7 +379,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Lists the stream's consumer groups by name. */
   async groups(options: PageOptions = {}): Promise<GroupInfo[]> {
     return await listPage(options, async (page, callOptions) => {
-      const request = { stream: this.context.stream, ...page };
+      const request = { stream: this.context.stream, onlyIfFree: false, ...page };
       const { groups } = await callWithRetry(this.context, GROUP, 'listGroups', request, callOptions);
       return groups.map((group) => infoOf({ group }));
     });

@@ -21,8 +21,9 @@ export interface LabeledEvent {
 export interface MissingLabels {
   readonly template: string;
   readonly version: number;
-  /** The entries that mark the recorded version. Empty if that is 1, or if the event states any version. */
-  readonly metadata: readonly (readonly [key: string, value: number])[];
+  readonly compatibleSince: number;
+  /** False if the recorded version is 1, or if the event states any version. */
+  readonly lacksVersion: boolean;
   readonly tagNames: readonly string[];
 }
 
@@ -37,14 +38,33 @@ type ByEnding = ReadonlyMap<string, readonly DefinedLabels[]>;
 /** A stream replaces its list of definitions instead of changing it, so all requests share one index. */
 const INDEXES = new WeakMap<readonly DefinedLabels[], ByEnding>();
 
+/** Remembers the labels that were reported as missing, so that each is reported once per template. */
+export class ReportedLabels {
+  private readonly reported = new Set<string>();
+
+  /** Returns whether any of the labels is new. */
+  add({ template, lacksVersion, tagNames }: MissingLabels): boolean {
+    const { reported } = this;
+    const known = reported.size;
+    if (lacksVersion) reported.add(template);
+    for (const name of tagNames) reported.add(`${template}\0${name}`);
+    return reported.size > known;
+  }
+}
+
 /** Checks the events of one request or command, and reports each missing label of a template once. */
 export class DefinitionCheck {
   private readonly byEnding: ByEnding;
-  private readonly reported = new Set<string>();
+  private readonly reported = new ReportedLabels();
 
   constructor(definitions: readonly DefinedLabels[]) {
     this.byEnding = INDEXES.get(definitions) ?? indexOf(definitions);
     INDEXES.set(definitions, this.byEnding);
+  }
+
+  /** Whether no definition requires a label. */
+  get isEmpty(): boolean {
+    return this.byEnding.size === 0;
   }
 
   take(event: LabeledEvent): MissingLabels | undefined {
@@ -54,15 +74,12 @@ export class DefinitionCheck {
     const definition = byEnding.get(endingOf(namespace))?.find(fits) ?? byEnding.get('')?.find(fits);
     if (definition === undefined) return undefined;
     const { template, version, compatibleSince } = definition;
-    const entries: [string, number][] = version > 1 && !metadata?.has(VERSION_KEY) ? [[VERSION_KEY, version]] : [];
-    if (entries.length > 0 && compatibleSince < version) entries.push([COMPATIBLE_KEY, compatibleSince]);
+    const lacksVersion = version > 1 && !metadata?.has(VERSION_KEY);
     const tagNames = definition.tags
       .filter(({ name, removed }) => !removed && !tags.some((tag) => tag.startsWith(`${name}:`)))
       .map(({ name }) => name);
-    const known = reported.size;
-    if (entries.length > 0) reported.add(template);
-    for (const name of tagNames) reported.add(`${template}\0${name}`);
-    return reported.size > known ? { template, version, metadata: entries, tagNames } : undefined;
+    const missing = { template, version, compatibleSince, lacksVersion, tagNames };
+    return reported.add(missing) ? missing : undefined;
   }
 }
 
@@ -83,10 +100,11 @@ function endingOf(path: string): string {
 
 /** It only warns, because an older producer rightly writes version 1, and a tag can be optional. */
 export function missingLabelsText(
-  { template, version, metadata, tagNames }: MissingLabels,
+  { template, version, compatibleSince, lacksVersion, tagNames }: MissingLabels,
   syntax: LabelSyntax,
 ): string {
-  const entries = metadata.map(([key, value]) => syntax.metadata(key, value)).join(' and ');
+  const compatibility = compatibleSince < version ? ` and ${syntax.metadata(COMPATIBLE_KEY, compatibleSince)}` : '';
+  const entries = lacksVersion && `${syntax.metadata(VERSION_KEY, version)}${compatibility}`;
   const tags = tagNames.map(syntax.tag).join(' and ');
   const sentences = [
     `${template} has a recorded definition`,

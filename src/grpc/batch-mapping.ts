@@ -68,7 +68,8 @@ export function numberedFromProto(
 ): NumberedBatch {
   const { requestId } = request;
   try {
-    return { requestId, batch: batchFromProto(request, arrival) };
+    const batch = batchFromProto(request, arrival);
+    return { requestId, batch: request.checkLabels ? { checksLabels: true, ...batch } : batch };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     return { requestId, batch: error };

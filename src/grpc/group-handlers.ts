@@ -2,6 +2,7 @@ import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, JOB_REASONS, mapSet
 import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import type { GroupSettings } from '../machine/stream/index.js';
+import { OPERATIONS } from '../operations/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
 import type {
   GroupInfo,
@@ -11,7 +12,7 @@ import type {
   MemberRequest,
   NewGroupSettings,
 } from '../service/index.js';
-import { backlogOf } from '../service/index.js';
+import { backlogOf, isFree } from '../service/index.js';
 import type { Job } from '../stream/index.js';
 import {
   eventToProto,
@@ -41,7 +42,8 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
       return { group: groupToProto(info), missedEvent };
     },
     getGroup: async (request, { caller }) => ({ group: groupToProto(await groups.show(caller, request)) }),
-    listGroups: async (request, { caller }) => {
+    listGroups: async ({ onlyIfFree, ...request }, { caller }) => {
+      if (onlyIfFree && !isFree(caller, OPERATIONS.listGroups, request.stream)) return { groups: [], next: '' };
       const { items, next } = pageOf(await groups.list(caller, request), request);
       return { groups: items.map(groupToProto), next };
     },

@@ -11,9 +11,14 @@ export function importHandlers({ imports }: Service): Handlers<typeof proto.Impo
       return { ...listed, imports: listed.imports.map((each) => ({ previousCursor: '', ...each })) };
     },
     appendToImport: async (request: proto.AppendToImportRequest & Pick<BatchRequest, 'taken'>, { caller }) => {
-      const { events, packed, taken, previousCursor, ...step } = request;
+      const { events, packed, taken, previousCursor, checkLabels, ...step } = request;
       const content = events.length === 0 && (packed ?? taken) === undefined ? undefined : contentFromProto(request);
-      const receipt = await imports.append(caller, { content, ...step, ...(previousCursor && { previousCursor }) });
+      const receipt = await imports.append(caller, {
+        content,
+        ...step,
+        ...(previousCursor && { previousCursor }),
+        ...(checkLabels && { checksLabels: true }),
+      });
       return { receipt: receipt && receiptToProto(receipt) };
     },
     listImportRanges: (request, { caller, signal }) => imports.ranges(caller, request, signal),

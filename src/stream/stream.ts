@@ -215,6 +215,11 @@ export class Stream {
     return revisionIndex > 0 || this.options.activeVersion.has(FEATURES.erasure) ? revisionIndex + 1 : undefined;
   }
 
+  /** The node's share of event loop time for work whose cost depends on the data. */
+  get slices(): TimeSlices {
+    return this.options.budget.slices;
+  }
+
   /** The first readable position. */
   get first(): LogBegin {
     return firstOf(this.group);

@@ -10,7 +10,7 @@ import {
 } from '../../wire/index.js';
 import { isTooOld } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
+import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
@@ -100,6 +100,7 @@ export class RecurringSchedule<Input = EventInput> {
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal }).catch(explainOldNode)
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
     emitWarnings(request, response);
+    reportLabels(this.context, response.missingLabels);
     return infoOf(response);
   }
 

@@ -243,7 +243,7 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
       context,
       WEBHOOK,
       'listWebhooks',
-      { stream: context.stream, ...page },
+      { stream: context.stream, onlyIfFree: false, ...page },
       callOptions,
     );
     return webhooks.map((webhook) => infoOf({ webhook }));

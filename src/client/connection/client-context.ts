@@ -1,4 +1,4 @@
-import type { EmptySelections } from '../../event/index.js';
+import type { EmptySelections, MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
 import type { ConnectionPool } from './connection-pool.js';
@@ -35,5 +35,20 @@ export interface ClientContext {
   readonly workers?: RunningWorkers;
   /** @internal */
   readonly tagReads?: TagReads;
+  /** @internal */
+  readonly advice?: Advice;
   readonly onConnected: (address: string) => void;
+}
+
+/** @internal How the command line collects its warnings about appends. */
+export interface Advice {
+  /** If set, nodes compare appended events with their recorded definitions. */
+  onMissingLabels?: (missing: MissingLabels) => void;
+  /** Whether an import lists its receivers only if that costs the caller nothing. */
+  listsOnlyIfFree?: boolean;
+}
+
+/** @internal */
+export function reportLabels({ advice }: Pick<ClientContext, 'advice'>, found: readonly MissingLabels[]): void {
+  for (const missing of found) advice?.onMissingLabels?.(missing);
 }

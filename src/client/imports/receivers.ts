@@ -25,7 +25,12 @@ export class Receivers {
   /** `count` is the number that the stream has, if known. It reveals those that the caller may not list. */
   static async list(context: ClientContext, call: CallOptions, count?: number): Promise<Receivers> {
     if (count === 0) return new Receivers([]);
-    const request = { stream: context.stream, limit: 0, after: '' };
+    const request = {
+      stream: context.stream,
+      limit: 0,
+      after: '',
+      onlyIfFree: context.advice?.listsOnlyIfFree === true,
+    };
     const [listedGroups, listedWebhooks] = await Promise.all([
       callWithRetry(context, proto.GroupServiceDefinition, 'listGroups', request, call).catch(unlessDenied),
       callWithRetry(context, proto.WebhookServiceDefinition, 'listWebhooks', request, call).catch(unlessDenied),

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { conditionsToProto, failureFromProto, type proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/client-context.js';
+import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import type { ProduceCall } from '../connection/produce-call.js';
 import type { Batch } from './batch.js';
 
@@ -28,21 +28,21 @@ export interface ProduceLinkEvents {
   onEnd(link: ProduceLink, error: FlotillaError): void;
 }
 
-type LinkContext = Pick<ClientContext, 'stream' | 'incarnation' | 'pool'>;
+type LinkContext = Pick<ClientContext, 'stream' | 'incarnation' | 'pool' | 'advice'>;
 
 /** Maps batches and their outcomes to the messages of a Produce call. */
 export class RpcProduceLink implements ProduceLink {
   readonly address: string;
   endedWith: FlotillaError | undefined;
-  private readonly stream: string;
+  private readonly context: LinkContext;
   private readonly pin: LinkContext['incarnation'];
   private readonly events: ProduceLinkEvents;
   private call: ProduceCall | undefined;
 
-  private constructor(address: string, { stream, incarnation }: LinkContext, events: ProduceLinkEvents) {
+  private constructor(address: string, context: LinkContext, events: ProduceLinkEvents) {
     this.address = address;
-    this.stream = stream;
-    this.pin = incarnation;
+    this.context = context;
+    this.pin = context.incarnation;
     this.events = events;
   }
 
@@ -78,13 +78,14 @@ export class RpcProduceLink implements ProduceLink {
     this.call?.send(
       {
         requestId: String(batch.requestId),
-        stream: this.stream,
+        stream: this.context.stream,
         events: [],
         packed: { body, count, checksum },
         producer: namesEvents ? { ...producer, incarnation: this.pin.first } : producer,
         conditions: conditionsToProto(conditions),
         idempotencyKey,
         contentDigest,
+        checkLabels: this.context.advice?.onMissingLabels !== undefined,
       },
       written,
     );
@@ -103,6 +104,7 @@ export class RpcProduceLink implements ProduceLink {
     switch (outcome?.$case) {
       case 'receipt':
         this.pin.acknowledged(outcome.value);
+        reportLabels(this.context, outcome.value.missingLabels);
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':

@@ -1,33 +1,33 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { formatEventId, type NewEvent } from '../../event/index.js';
+import { formatEventId, type NewEvent, ReportedLabels } from '../../event/index.js';
 import type { ProduceAnswer, ProducerStream, Service } from '../../service/index.js';
 import { APPENDED_LINE } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Request, Send } from '../routes/route.js';
 import { otherFormat, type TypedResponse } from '../routes/typed-response.js';
 import { problemOf } from '../server/problem.js';
-import { type AppendCheck, warningFor } from './definition-warnings.js';
+import { warningOf } from './definition-warnings.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 /** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
 export function appendEach(
-  { events, definitions }: Pick<Service, 'events' | 'definitions'>,
+  { events }: Pick<Service, 'events'>,
   { names, body, caller }: Request,
   type: string,
 ): TypedResponse<never> {
   const { stream = '' } = names;
-  const inFlight = new Map<string, { readonly bytes: number; readonly event: NewEvent | undefined }>();
-  let check: AppendCheck;
+  const bytesInFlight = new Map<string, number>();
+  const reported = new ReportedLabels();
   const receive: ProducerStream['receive'] = (onBatch) =>
     body.eachText(type, (text) => {
       const requestId = String(text.number);
       const event = durableEventIn(text, type);
       const isInvalid = event instanceof FlotillaError;
-      inFlight.set(requestId, { bytes: text.bytes, event: check && !isInvalid ? event : undefined });
+      bytesInFlight.set(requestId, text.bytes);
       return onBatch({
         requestId,
-        batch: isInvalid ? event : { stream, content: { kind: 'events', events: [event] } },
+        batch: isInvalid ? event : { stream, content: { kind: 'events', events: [event] }, checksLabels: true },
       });
     });
   const run = async (send: Send): Promise<void> => {
@@ -35,14 +35,13 @@ export function appendEach(
     const answer: ProducerStream['answer'] = (outcome) => {
       if (outcome.kind === 'leader') return undefined;
       isBegun = true;
-      const { bytes = 0, event } = inFlight.get(outcome.requestId) ?? {};
-      body.memory.release(bytes);
-      inFlight.delete(outcome.requestId);
+      body.memory.release(bytesInFlight.get(outcome.requestId) ?? 0);
+      bytesInFlight.delete(outcome.requestId);
       // The headers leave with the first result, so a warning goes into its event's line.
-      const warning = event && outcome.kind === 'receipt' ? warningFor(check, event) : undefined;
+      const missing = outcome.kind === 'receipt' ? outcome.receipt.missingLabels?.[0] : undefined;
+      const warning = missing && reported.add(missing) ? warningOf(missing) : undefined;
       return send(lineOf(resultToJson(outcome, warning)));
     };
-    check = await definitions.checkFor(caller, stream);
     try {
       await events.produce(caller, { receive, answer });
     } catch (error) {

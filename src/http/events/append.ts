@@ -28,7 +28,7 @@ import { checkValue, type Schema, type Warn } from '../openapi/schema.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
-import { asHeaderText, warningsAfter } from './definition-warnings.js';
+import { asHeaderText, warningsIn } from './definition-warnings.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
 import { keyOfHeader } from './key-header.js';
@@ -85,9 +85,14 @@ export async function append(
   const stamped =
     key === undefined ? {} : deduplicationOf(events, await keyOfHeader(events, String(key), request), request, query);
   try {
-    const receipt = await events.append(request.caller, { stream, conditions, content, ...stamped });
-    for (const warning of await warningsAfter(receipt, service, request.caller, stream, sent))
-      request.warn(asHeaderText(warning));
+    const receipt = await events.append(request.caller, {
+      stream,
+      conditions,
+      content,
+      checksLabels: true,
+      ...stamped,
+    });
+    for (const warning of warningsIn(receipt)) request.warn(asHeaderText(warning));
     return created(receiptToJson(receipt));
   } catch (error) {
     throw key === undefined ? error : asIdempotencyError(error);

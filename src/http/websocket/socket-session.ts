@@ -11,7 +11,7 @@ import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
-import { warningsAfter } from '../events/definition-warnings.js';
+import { warningsIn } from '../events/definition-warnings.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
@@ -161,8 +161,8 @@ export class SocketSession {
     const { content, isDurable } = contentOf(sent);
     const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
       if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
-      const receipt = await service.events.append(this.caller, { stream, content });
-      const warnings = await warningsAfter(receipt, service, this.caller, stream, sent);
+      const receipt = await service.events.append(this.caller, { stream, content, checksLabels: true });
+      const warnings = warningsIn(receipt);
       return { ...receiptToJson(receipt), ...(warnings.length > 0 && { warning: warnings.join('\n') }) };
     });
     await socket.send({ op: 'published', ref, ...outcome });

@@ -7,6 +7,7 @@ import {
   UNKNOWN_VERSION,
   versionError,
 } from '../../base/index.js';
+import type { MissingLabels } from '../../event/index.js';
 import {
   type AppendCondition,
   type ConditionTerms,
@@ -40,6 +41,7 @@ import { conditionsWithin } from '../auth/query-scope.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashesOfKey } from './hashed-key.js';
+import { labelCheckFor, missingLabelsIn } from './label-check.js';
 import { placeWithin } from './receipt-scope.js';
 
 /** The events of a batch, in the form in which they were received. */
@@ -66,6 +68,8 @@ export interface NewBatch {
   readonly firstSentAfterMs?: number | undefined;
   /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
+  /** Requests {@link Receipt.missingLabels}. Nodes before 0.7.0 ignore it. */
+  readonly checksLabels?: boolean;
 }
 
 /** A request to publish events without storing them. */
@@ -115,8 +119,8 @@ export interface Receipt {
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
   readonly timestampMs?: number | undefined;
-  /** Spares a node that forwarded the batch a request for the definitions. Nodes before 0.6.0 omit it. */
-  readonly lacksDefinitions?: true;
+  /** What the events lack, compared with their recorded definitions. */
+  readonly missingLabels?: readonly MissingLabels[];
 }
 
 /**
@@ -232,7 +236,14 @@ export class AppendAdmission {
     const mayBeKey = valid.key === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
     const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
-    return { body, receipt: this.receiptFor(stream, body, place, isCommand && this.storesKeys) };
+    const receipt = this.receiptFor(stream, body, place, isCommand && this.storesKeys);
+    const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
+    if (check === undefined) return { body, receipt };
+    const withLabels = async (stored: Receipt): Promise<Receipt> => ({
+      missingLabels: await missingLabelsIn(body, check, stream),
+      ...stored,
+    });
+    return { body, receipt: receipt.then(withLabels) };
   }
 
   /**

@@ -1,4 +1,5 @@
 import { formatRateLimit, invalidArgument, type RateLimit, type RecurringPause } from '../../base/index.js';
+import type { MissingLabels } from '../../event/index.js';
 import {
   checkNewEvent,
   checkRecurringName,
@@ -21,6 +22,7 @@ import { isSameAccount } from '../auth/account-ref.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
 import { requireWithin } from '../auth/authorize.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
+import { labelCheckFor } from '../produce/label-check.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { ownerName, RecurringAccess } from './recurring-access.js';
 
@@ -45,6 +47,7 @@ interface SetResult extends RecurringStatus {
   readonly cronWarning: string | undefined;
   readonly rateWarning: string | undefined;
   readonly lockedOutOwner?: string | undefined;
+  readonly missingLabels?: MissingLabels | undefined;
 }
 
 type Control = 'pause' | 'resume' | 'delete';
@@ -121,7 +124,11 @@ function metered<Request, Response>(call: Call<Request, Response>): Call<Request
 
 function withCallerFacts<Request, Response>(call: Call<Request & CallerFacts, Response>): Call<Request, Response> {
   return (caller, request, signal) =>
-    call(caller, { ...request, isDelegated: caller.isDelegated, appendLimits: caller.meter?.appendLimits?.() }, signal);
+    call(
+      caller,
+      { ...request, isDelegated: caller.isDelegated, appendLimits: caller.meter?.limitsOf?.('append') },
+      signal,
+    );
 }
 
 async function setSchedule(
@@ -161,6 +168,7 @@ async function setSchedule(
     cronWarning: timingRefusalOf(after.timing) ?? cronWarningOf(after.timing),
     rateWarning: rateWarningOf(stream, access.account, appendLimits),
     lockedOutOwner,
+    missingLabels: labelCheckFor(context.caller, request.stream, stream)?.(event),
   };
 }
 

@@ -1,15 +1,14 @@
-import { type Caller, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.js';
 import { type Definition, definitionsCommand, mergedDefinitions } from '../../machine/stream/index.js';
 import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorizeCall, type Scope } from '../auth/authorize.js';
+import type { Scope } from '../auth/authorize.js';
 import { requireCluster } from '../cluster/members.js';
 import { catchUpWithLeader, committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, CallContext, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { type AppendCheck, DefinitionLookup } from './definition-lookup.js';
 import { findStream, requireIncarnation, type Streams } from './streams.js';
 import { type TagSamples, tagSamples } from './tag-samples.js';
 
@@ -24,7 +23,6 @@ export class DefinitionUseCases {
   readonly list: Call<{ readonly stream: string }, Definition[]>;
   readonly record: Call<RecordRequest, void>;
   readonly sampleTags: Call<proto.SampleTagsRequest, TagSamples>;
-  private readonly lookup: DefinitionLookup;
 
   constructor(streams: Streams, dispatcher: Dispatcher, readResources: ReadResources) {
     this.record = dispatcher.register(OPERATIONS.recordDefinitions, record);
@@ -36,13 +34,6 @@ export class DefinitionUseCases {
     this.sampleTags = dispatcher.register(OPERATIONS.sampleTags, (context, request) =>
       readResources.admit(() => sampleTags(streams, readResources, context, request)),
     );
-    this.lookup = new DefinitionLookup(streams, this.list);
-  }
-
-  /** Returns the check for a caller's appends, if any. A failed lookup must not fail them. */
-  async checkFor(caller: Caller, stream: string): Promise<AppendCheck | undefined> {
-    authorizeCall(caller, OPERATIONS.produce);
-    return await this.lookup.checkFor(caller, stream).catch(ignoreFailure);
   }
 }
 

@@ -39,7 +39,6 @@ import type {
   StreamingContext,
 } from '../routing/dispatcher.js';
 import { relayedProducer } from '../routing/relayed-sessions.js';
-import { localDefinitions } from './definition-lookup.js';
 import {
   findStream,
   knownStream,
@@ -115,9 +114,7 @@ export class EventUseCases {
     this.readInto = options.onSubscribed === undefined ? read : observeTails(options.onSubscribed, read);
     relayed.register(OPERATIONS.append.relayName, async (caller, relay) => {
       const batch = arrivedBatch(relay.call.request as RelayedBatch, relay);
-      const receipt = await this.append(caller, batch);
-      const lacksDefinitions = localDefinitions(options.streams, batch.stream)?.length === 0;
-      await relay.send(lacksDefinitions ? { lacksDefinitions, ...receipt } : receipt);
+      await relay.send(await this.append(caller, batch));
     });
     relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }

@@ -13,7 +13,13 @@ import { OPERATIONS } from '../../operations/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../wire/index.js';
 import { authorizeCall, type Scope, uncounted } from '../auth/authorize.js';
-import { type AppendAdmission, type BatchContent, countEvents, type Receipt } from '../produce/append-admission.js';
+import {
+  type AppendAdmission,
+  type BatchContent,
+  countEvents,
+  type NewBatch,
+  type Receipt,
+} from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from './streams.js';
@@ -21,7 +27,8 @@ import { requireIncarnation } from './streams.js';
 /** Nodes omit an empty `previousCursor`, like those of 0.4.0, which do not know it. */
 type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };
 
-type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed'>>;
+type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'checkLabels'>> &
+  Pick<NewBatch, 'checksLabels'>;
 type ImportList = Omit<proto.ListImportsResponse, 'imports'> & { imports: Relayed<proto.NamedImport>[] };
 
 /** The receiving node has validated the body. */
@@ -142,7 +149,8 @@ async function append(
   const step = proposedImportStep({ name, events, position }, expectedRevision);
   const actor = caller.via ?? stream.group.self;
   if (body === undefined) return void (await stream.appendToImport(actor, step, NO_EVENTS));
-  const batch = { stream: request.stream, content: { kind: 'checked', body } } as const;
+  const { checksLabels = false } = request;
+  const batch = { stream: request.stream, checksLabels, content: { kind: 'checked', body } } as const;
   return await admission.append(caller, batch, stream, () => stream.appendToImport(actor, step, body)).receipt;
 }
 

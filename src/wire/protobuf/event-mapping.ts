@@ -1,4 +1,5 @@
 import { invalidArgument, logIndex } from '../../base/index.js';
+import type { MissingLabels } from '../../event/index.js';
 import {
   asUnstored,
   type Event,
@@ -91,13 +92,21 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
 
 /** A producer's receipt, with parsed event ids. */
 interface EventReceipt
-  extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs'> {
+  extends Omit<
+    proto.Receipt,
+    'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs' | 'missingLabels'
+  > {
   readonly firstId: EventId;
   readonly lastId: EventId;
   readonly deadLetters: readonly number[];
   readonly replicas?: number;
   readonly isDuplicate?: boolean;
   readonly timestampMs?: number | undefined;
+  readonly missingLabels?: readonly MissingLabels[];
+}
+
+export function missingLabelsToProto(missing: MissingLabels): proto.MissingLabels {
+  return { ...missing, tagNames: [...missing.tagNames] };
 }
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
@@ -112,6 +121,7 @@ export function receiptToProto(receipt: EventReceipt): proto.Receipt {
     replicas: receipt.replicas ?? 0,
     isDuplicate: receipt.isDuplicate ?? false,
     timestampMs: receipt.timestampMs ?? 0,
+    missingLabels: receipt.missingLabels?.map(missingLabelsToProto) ?? [],
   };
 }
 

@@ -10,7 +10,6 @@ import { z } from 'zod';
 import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
-import { RelayedCalls } from '../../../src/service/routing/relayed-calls.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -146,21 +145,31 @@ test('flotilla produce with a key that may only append succeeds without a warnin
   assert.deepEqual([code, stderr], [0, '']);
 });
 
-test('a forwarding node fetches definitions only if there are any, and survives a failure', async (context) => {
-  const { call } = RelayedCalls.prototype;
-  const names: string[] = [];
-  context.mock.method(RelayedCalls.prototype, 'call', function (this: RelayedCalls, ...args: Parameters<typeof call>) {
-    names.push(args[2].name);
-    return args[2].name === 'definitions.list' ? Promise.reject(new Error('lost')) : call.apply(this, args);
-  });
-  for (const node of [1, 2]) assert.equal((await post(node, operator, 'plain/events', PAID)).status, 201);
-  assert.ok(names.length > 0 && !names.includes('definitions.list'), names.join());
-  const other = await keyWith('other', { actions: ['append', 'read'], namespaces: ['/visits/**'] });
-  for (const node of [1, 2]) assert.equal((await post(node, other, 'visits/events', PAID)).status, 201);
-  assert.ok(names.includes('definitions.list'));
+test('an append needs no other call for its warning, also on a node that forwards it', async (context) => {
+  holdLookups(context, () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'not expected')));
+  for (const node of [1, 2]) {
+    assert.match((await post(node, operator, 'visits/events', PAID)).warning ?? '', ADVICE);
+    for (const line of [
+      'produce --ndjson',
+      'import -',
+      `import - --name n${node}`,
+      'recurring set a --every 1d -n /visits/1/paid',
+    ]) {
+      const { code, stderr } = await cli(node, line.split(' '), `${JSON.stringify(PAID)}\n`);
+      assert.equal(code, 0, stderr);
+      assert.match(stderr, /^warning: [^\n]*flotilla-version=2.*\n$/, line);
+    }
+  }
 });
 
-// These come last, because a node still forwards an abandoned lookup, which the test above would count.
+test('a warning is printed once, although every receipt repeats it', async () => {
+  // Two such lines do not fit into one batch.
+  const line = `${JSON.stringify({ ...PAID, data: 'x'.repeat(600_000) })}\n`;
+  const { code, stderr } = await cli(1, ['produce', '--ndjson'], line.repeat(2));
+  assert.equal(code, 0);
+  assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*\n$/);
+});
+
 function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {
   beforeLookup = hold;
   context.after(() => {
@@ -168,30 +177,17 @@ function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {
   });
 }
 
-test('the CLI appends while it looks up the definitions, and then warns of the events', async (context) => {
-  const isDone = async () => (await newest())?.namespace === '/last';
-  holdLookups(context, () => until('both batches are appended', isDone));
-  // Two such lines do not fit into one batch.
-  const data = 'x'.repeat(600_000);
-  const lines = [PAID.namespace, '/last'].map((namespace) => `${JSON.stringify({ namespace, data })}\n`);
-  const { code, stderr } = await cli(1, ['produce', '--ndjson'], lines.join(''));
-  assert.equal(code, 0);
-  assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*\n$/);
-});
-
-test('the CLI does not wait for a lookup that hangs', async (context) => {
+test('a dry run does not wait for a lookup that hangs', async (context) => {
   const ended = new Promise<void>((resolve) => context.after(() => resolve()));
   holdLookups(context, () => ended);
-  const { code, stderr } = await cli(1, ['produce', '-n', PAID.namespace, '-d', PAID.data]);
+  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(PAID)}\n`);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /^warning: could not check .*: no response in time\n$/);
 });
 
-test('the CLI succeeds if the lookup fails, and reports that it could not check', async (context) => {
+test('a dry run succeeds if the lookup fails, and reports that it could not check', async (context) => {
   holdLookups(context, () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'lost')));
-  for (const line of ['produce --ndjson', 'import -', 'recurring set nightly --every 1d -n /visits/1/paid']) {
-    const { code, stderr } = await cli(1, line.split(' '), `${JSON.stringify(PAID)}\n`);
-    assert.equal(code, 0, stderr);
-    assert.match(stderr, /^warning: could not check .*lost\n$/);
-  }
+  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(PAID)}\n`);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /^warning: could not check .*lost\n$/);
 });

@@ -78,6 +78,7 @@ export interface ProduceRequest {
   conditions: AppendCondition[];
   idempotencyKey: string;
   contentDigest: ContentDigest | undefined;
+  checkLabels: boolean;
 }
 
 export interface ProduceResponse {
@@ -769,6 +770,7 @@ function createBaseProduceRequest(): ProduceRequest {
     conditions: [],
     idempotencyKey: "",
     contentDigest: undefined,
+    checkLabels: false,
   };
 }
 
@@ -797,6 +799,9 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     if (message.contentDigest !== undefined) {
       ContentDigest.encode(message.contentDigest, writer.uint32(322).fork()).join();
+    }
+    if (message.checkLabels !== false) {
+      writer.uint32(64).bool(message.checkLabels);
     }
     return writer;
   },
@@ -876,6 +881,14 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.contentDigest = ContentDigest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.checkLabels = reader.bool();
             continue;
           }
         }

@@ -117,6 +117,7 @@ export interface ListGroupsRequest {
   stream: string;
   limit: number;
   after: string;
+  onlyIfFree: boolean;
 }
 
 export interface ListGroupsResponse {
@@ -1217,7 +1218,7 @@ export const GetGroupResponse: MessageFns<GetGroupResponse> = {
 };
 
 function createBaseListGroupsRequest(): ListGroupsRequest {
-  return { stream: "", limit: 0, after: "" };
+  return { stream: "", limit: 0, after: "", onlyIfFree: false };
 }
 
 export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
@@ -1230,6 +1231,9 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
     }
     if (message.after !== "") {
       writer.uint32(26).string(message.after);
+    }
+    if (message.onlyIfFree !== false) {
+      writer.uint32(32).bool(message.onlyIfFree);
     }
     return writer;
   },
@@ -1269,6 +1273,14 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
             }
 
             message.after = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.onlyIfFree = reader.bool();
             continue;
           }
         }

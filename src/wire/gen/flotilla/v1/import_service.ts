@@ -40,6 +40,7 @@ export interface AppendToImportRequest {
   packed: PackedBody | undefined;
   startChecksum: number;
   previousCursor: string;
+  checkLabels: boolean;
 }
 
 export interface AppendToImportResponse {
@@ -321,6 +322,7 @@ function createBaseAppendToImportRequest(): AppendToImportRequest {
     packed: undefined,
     startChecksum: 0,
     previousCursor: "",
+    checkLabels: false,
   };
 }
 
@@ -355,6 +357,9 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
     }
     if (message.previousCursor !== "") {
       writer.uint32(82).string(message.previousCursor);
+    }
+    if (message.checkLabels !== false) {
+      writer.uint32(88).bool(message.checkLabels);
     }
     return writer;
   },
@@ -450,6 +455,14 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
             }
 
             message.previousCursor = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.checkLabels = reader.bool();
             continue;
           }
         }

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { NewEvent, Receipt } from "./event.js";
+import { MissingLabels, NewEvent, Receipt } from "./event.js";
 
 export interface RecurringSchedule {
   name: string;
@@ -36,6 +36,7 @@ export interface SetRecurringResponse {
   cronWarning: string;
   rateWarning: string;
   lockedOutOwner: string;
+  missingLabels: MissingLabels[];
 }
 
 export interface ChangeRecurringRequest {
@@ -51,6 +52,7 @@ export interface ChangeRecurringResponse {
   schedule: RecurringSchedule | undefined;
   previousTimeZone: string;
   cronWarning: string;
+  missingLabels: MissingLabels[];
 }
 
 export interface GetRecurringRequest {
@@ -364,7 +366,14 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "", cronWarning: "", rateWarning: "", lockedOutOwner: "" };
+  return {
+    schedule: undefined,
+    previousTimeZone: "",
+    cronWarning: "",
+    rateWarning: "",
+    lockedOutOwner: "",
+    missingLabels: [],
+  };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
@@ -383,6 +392,9 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
     }
     if (message.lockedOutOwner !== "") {
       writer.uint32(42).string(message.lockedOutOwner);
+    }
+    for (const v of message.missingLabels) {
+      MissingLabels.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -438,6 +450,14 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.lockedOutOwner = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.missingLabels.push(MissingLabels.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -555,7 +575,7 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
 };
 
 function createBaseChangeRecurringResponse(): ChangeRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "", cronWarning: "" };
+  return { schedule: undefined, previousTimeZone: "", cronWarning: "", missingLabels: [] };
 }
 
 export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
@@ -568,6 +588,9 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
     }
     if (message.cronWarning !== "") {
       writer.uint32(26).string(message.cronWarning);
+    }
+    for (const v of message.missingLabels) {
+      MissingLabels.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -607,6 +630,14 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
             }
 
             message.cronWarning = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.missingLabels.push(MissingLabels.decode(reader, reader.uint32()));
             continue;
           }
         }

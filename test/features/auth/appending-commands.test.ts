@@ -1,0 +1,106 @@
+/** A command that appends needs only the permission `append`, and its warnings cost the caller nothing. */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { after, test } from 'node:test';
+import { z } from 'zod';
+import { ACTIONS } from '../../../src/base/index.js';
+import { defineEvents } from '../../../src/client/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+const args = ['--status-log', 'audit'];
+const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });
+after(() => cluster.close());
+await cluster.start();
+const { ca, identity, path: keyPath } = cluster.key;
+writeFileSync(`${keyPath}.ca`, ca);
+const admin = cluster.client({ ca, identity });
+const audit = admin.forStream('audit');
+await admin.createStream('shop');
+const shop = admin.forStream('shop');
+await shop.typed(defineEvents({ '/paid/{id}': { version: 2, data: z.string(), upcast: [String] } })).migrate();
+await shop.group('mailer').create();
+
+const LINE = `${JSON.stringify({ namespace: '/paid/1', data: 'a' })}\n`;
+const VERSION = /flotilla-version=2/;
+const RECEIVERS = /consumer groups or webhooks that this account may not list/;
+
+/** NAME is unique for each run. The patterns match the warnings of a caller that may read. */
+const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
+  ['produce -n /paid/1 -d a', VERSION],
+  ['produce -n /paid/1 -d a --if-none /NAME', VERSION],
+  ['produce -n /paid/1 -d a --delay 1h', VERSION],
+  ['produce -n /paid/1 -d a --non-durable'],
+  ['produce -n /paid/1 --stdin', VERSION],
+  ['produce --ndjson', VERSION],
+  ['import -', VERSION, RECEIVERS],
+  ['import - --name NAME', VERSION, RECEIVERS],
+  ['recurring set NAME --every 1d -n /paid/1', VERSION],
+  ['recurring trigger NAME'],
+];
+
+/** This also needs `manage`. */
+const KEEP_OWNER = ['recurring set NAME --every 2d -n /paid/1 --keep-owner', VERSION] as const;
+
+async function run(line: string, name: string, secret: string): Promise<string> {
+  const access = ['--stream', 'shop', '--api-key', secret, '--ca', `${keyPath}.ca`];
+  const words = line.replace('NAME', name).split(' ');
+  const { code, stderr } = await cluster.command(cluster.node(1), [...words, ...access], { input: LINE });
+  assert.equal(code, 0, `${line}: ${stderr}`);
+  return stderr;
+}
+
+/** The status log is written in order, so a last deliberate refusal shows that it is complete. */
+async function refusalsOf(name: string, secret: string): Promise<string[]> {
+  await assert.rejects(cluster.client({ ca, apiKey: secret }).access.createKey('x', [{ actions: ['read'] }]), {
+    code: 'PERMISSION_DENIED',
+  });
+  return await until('the refusal is recorded', async () => {
+    const events = await toArray(audit.read({ glob: '/$status/refusals' })).catch(() => []);
+    const calls = events.filter((event) => event.text().includes(name)).map(({ type }) => type ?? '');
+    return calls.at(-1) === 'CreateApiKey' && calls.slice(0, -1);
+  });
+}
+
+test('a key that may only append causes no refusal', async () => {
+  const { secret } = await admin.access.createKey('writer', [{ actions: ['append'] }]);
+  for (const [line] of COMMANDS) assert.doesNotMatch(await run(line, 'writer', secret), VERSION, line);
+  assert.deepEqual(await refusalsOf('writer', secret), []);
+});
+
+test('a key that may read only some namespaces causes no refusal', async () => {
+  const { secret } = await admin.access.createKey('tenant', [
+    { actions: ['append'] },
+    { actions: ['read', 'manage'], namespaces: ['/other/**'] },
+  ]);
+  for (const [line] of COMMANDS) assert.doesNotMatch(await run(line, 'tenant', secret), VERSION, line);
+  assert.deepEqual(await refusalsOf('tenant', secret), []);
+});
+
+test('a key with rate limits gets its warnings, and spends no allowance but that of `append`', async () => {
+  const actions = ACTIONS.filter((action) => action !== 'admin');
+  const rateLimits = actions.filter((action) => action !== 'append').map((action) => `${action}=1/h`);
+  const { secret } = await admin.access.createKey('limited', [{ actions }], { rateLimits });
+  // Any counted call of a command would exhaust its allowance, and the next one would be refused.
+  for (const name of ['first', 'second'])
+    for (const [line, ...warnings] of [...COMMANDS, KEEP_OWNER]) {
+      const stderr = await run(line, name, secret);
+      for (const warning of warnings) assert.match(stderr, warning, line);
+    }
+  await run('consume -n /paid/1 --limit 3', '', secret);
+  assert.deepEqual(await refusalsOf('limited', secret), []);
+});
+
+test('an import names the receivers to a key that may list them without a rate limit', async () => {
+  const { secret } = await admin.access.createKey('operator', [{ actions: ['append', 'read'] }]);
+  for (const line of ['import -', 'import - --name NAME'])
+    assert.match(await run(line, 'operator', secret), /consumer group "mailer" will receive/);
+  assert.deepEqual(await refusalsOf('operator', secret), []);
+});
+
+test('a dry run spends one read, on the receivers that it reports', async () => {
+  const { secret } = await admin.access.createKey('trial', [{ actions: ['read'] }], { rateLimits: ['read=2/h'] });
+  assert.match(await run('import - --dry-run', '', secret), /consumer group "mailer" would receive/);
+  await run('consume -n /paid/1 --limit 1', '', secret);
+});
