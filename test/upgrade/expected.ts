@@ -90,6 +90,8 @@ export interface Expected {
   readonly nodes: readonly ExpectedNode[];
   /** A node that lacks its cluster key, and must not start. */
   readonly needsKey?: ExpectedNode;
+  /** The port of a node that was killed during its first copy, and must finish it. */
+  readonly joins?: number;
   readonly beforeStart?: readonly string[];
   readonly afterStart?: readonly string[];
   readonly webhookPort?: number;
@@ -118,7 +120,7 @@ export interface Expected {
 const CHECKED_KEYS = [
   ...['release', 'nodes', 'needsKey', 'beforeStart', 'afterStart', 'webhookPort', 'embedded'],
   ...['access', 'worker', 'streams', 'derived', 'tagged', 'version6', 'bucket', 'csv'],
-  ...['version7', 'cutTo', 'unprotected', 'incomplete'],
+  ...['version7', 'cutTo', 'unprotected', 'incomplete', 'joins'],
 ];
 
 export function expectedOf(fixture: string): Expected {
@@ -163,10 +165,11 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
   });
   const info = await client.stream();
   const parent = info.ancestors?.at(-1);
+  // A restore during the test leaves a gap that the fixture cannot predict, so compare the counter at which it starts.
+  const hasNewGap = parent?.nextCounter === info.nextCounter && info.nextCounter !== expected.nextCounter;
   const actual = {
     ...info,
-    // If no event follows the gap that a restore has left, compare the counter at which the gap starts.
-    ...(parent?.nextCounter === info.nextCounter && { nextCounter: parent.lastCounter + 1 }),
+    ...(hasNewGap && { nextCounter: parent.lastCounter + 1 }),
     ...summaryOf(events),
     attributesSha256: digest(
       json.map((each) => JSON.stringify([each.parentId, each.type, each.contentType, each.metadata])),

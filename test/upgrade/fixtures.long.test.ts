@@ -11,6 +11,7 @@ import { copyOf } from '../storage/fixture.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { flotilla } from '../support/processes/command-process.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
+import { freePort, isReserved } from '../support/processes/free-ports.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
 import { until } from '../support/until.js';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
@@ -54,6 +55,14 @@ test('every release has fixtures, and every archive has its expected contents', 
   assert.deepEqual(namesEndingIn('.json'), archives);
 });
 
+test('no other test can take the port of a fixture', () => {
+  const ports = archives.flatMap((name) => expectedOf(name).nodes.map(({ port }) => port));
+  assert.deepEqual(
+    ports.filter((port) => !isReserved(port)),
+    [],
+  );
+});
+
 for (const name of archives) {
   const expected = expectedOf(name);
 
@@ -74,7 +83,7 @@ for (const name of archives) {
     await assertUploaded(fixture, connect('default'), expected);
   });
 
-  const { embedded, needsKey, incomplete, cutTo, unprotected } = expected;
+  const { embedded, needsKey, incomplete, cutTo, unprotected, joins } = expected;
   if (needsKey !== undefined)
     test(`the fixture ${name} does not start without its cluster key`, async (context) => {
       const fixture = new Unpacked(context, name);
@@ -100,13 +109,7 @@ for (const name of archives) {
     test(`the fixture ${name} keeps its idempotency keys after retention and a restart`, async (context) => {
       const fixture = new Unpacked(context, name);
       await start(fixture, expected);
-      await fixture.client().setStream({ maxEvents: cutTo });
-      const first = join(fixture.dataDir, 'node-1/groups/1/segments/0000000001');
-      await until('the first segment is deleted', () => !existsSync(first));
-      await fixture.stop();
-      await fixture.start();
-      assert.equal((await fixture.client().stream()).events, cutTo);
-      await assertTaggedAgain(fixture.client(), expected.tagged?.default ?? assert.fail('the fixture has no keys'));
+      await assertKeysSurvive(fixture, expected, cutTo);
     });
 
   if (unprotected !== undefined)
@@ -122,6 +125,27 @@ for (const name of archives) {
       await assert.rejects(admin.recurring(schedule).info(), { code: 'NOT_FOUND' });
     });
 
+  if (joins !== undefined)
+    test(`the joining node of the fixture ${name} finishes its first copy`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      const httpPort = String(await freePort());
+      for (const { port, args } of expected.nodes)
+        addNode(fixture, { port, args: port === joins ? [...args, '--http-port', httpPort] : args });
+      const node = fixture.nodes.find(({ port }) => port === joins) ?? assert.fail(`no node has the port ${joins}`);
+      const file = join(fixture.dataDir, `node-${node.actor}`, 'joining');
+      assert.ok(existsSync(file));
+      await fixture.start();
+      await until('the node has joined', async () => {
+        const response = await fetch(`http://127.0.0.1:${httpPort}/readyz?joined`);
+        await response.arrayBuffer();
+        return response.ok;
+      });
+      assert.ok(!existsSync(file), `${file} remains`);
+      assert.ok((await fixture.client().stream()).replicas.some(({ actorId }) => actorId === node.actor));
+      await assertStream(fixture.client({ hosts: node.address, followLeader: false }), expected.streams.default);
+      assert.deepEqual(await node.dump(), await fixture.nodes[0]?.dump());
+    });
+
   if (embedded === undefined) continue;
   test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
@@ -131,6 +155,23 @@ for (const name of archives) {
     await start(fixture, expected);
     await assertReopened((stream) => fixture.client({ stream }), expected, written);
   });
+}
+
+test('the fixture 5289e1b/thinned keeps its keys if retention meets a skipped checkpoint', async (context) => {
+  const expected = expectedOf('5289e1b/thinned');
+  const fixture = new Unpacked(context, '5289e1b/thinned');
+  await start(fixture, expected);
+  await assertKeysSurvive(fixture, expected, 200);
+});
+
+async function assertKeysSurvive(fixture: Unpacked, { tagged }: Expected, maxEvents: number): Promise<void> {
+  await fixture.client().setStream({ maxEvents });
+  const first = join(fixture.dataDir, 'node-1/groups/1/segments/0000000001');
+  await until('the first segment is deleted', () => !existsSync(first));
+  await fixture.stop();
+  await fixture.start();
+  assert.equal((await fixture.client().stream()).events, maxEvents);
+  await assertTaggedAgain(fixture.client(), tagged?.default ?? assert.fail('the fixture has no keys'));
 }
 
 /** Checks all streams, appends an event to each, and returns their events. */

@@ -15,8 +15,11 @@ const HTTP_OFFSET = 1000;
 const SLICE = 100;
 const SLICES_PER_BLOCK = HTTP_OFFSET / SLICE;
 const SLICES = SLICES_PER_BLOCK * Math.floor((LAST - FIRST) / (2 * HTTP_OFFSET));
-/** The nodes in test/fixtures have fixed ports in these two blocks. */
-const FIXTURE_PORTS = { first: 22_000, last: 25_999 };
+/** The nodes in test/fixtures have fixed ports in these ranges, which consist of whole slices. */
+const FIXTURE_PORTS = [
+  { first: 22_000, last: 25_999 },
+  { first: 27_200, last: 27_299 },
+];
 /** This process's current slice. It is replaced when it runs out of ports. */
 let own = takeSlice();
 
@@ -49,11 +52,16 @@ export async function freePortRange(count: number): Promise<number> {
   }
 }
 
+/** Whether {@link freePort} never hands out this port, not even as a default HTTP port. */
+export function isReserved(port: number): boolean {
+  return port < FIRST || FIXTURE_PORTS.some(({ first, last }) => port >= first && port <= last);
+}
+
 async function takeSlice(): Promise<number> {
   for (let tries = 0; tries < SLICES; tries++) {
     const slice = (process.pid + tries) % SLICES;
     const first = FIRST + Math.floor(slice / SLICES_PER_BLOCK) * 2 * HTTP_OFFSET + (slice % SLICES_PER_BLOCK) * SLICE;
-    if (first >= FIXTURE_PORTS.first && first <= FIXTURE_PORTS.last) continue;
+    if (isReserved(first) || isReserved(first + HTTP_OFFSET)) continue;
     const server = createServer().unref();
     server.listen({ port: first, host: '127.0.0.1', exclusive: true });
     try {
