@@ -77,7 +77,7 @@ class SharedDirectory {
   }
 }
 
-for (const commit of ['68dee4a', 'd3fca2f', '1e824f7', '9d5ed7a', 'ad8c9e0']) {
+for (const commit of ['5289e1b', '68dee4a', 'd3fca2f', '1e824f7', '9d5ed7a', 'ad8c9e0']) {
   test(`${commit} and this release can take turns on a data directory without a false DATA_LOSS`, async (t) => {
     const released = await load(commit);
     const shared = new SharedDirectory(t, await scratchDirectory(t));

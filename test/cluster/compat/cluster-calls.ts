@@ -7,7 +7,7 @@ import { useStream } from './stream-calls.js';
 import { useVersion4 } from './version-4-calls.js';
 import { useVersion5 } from './version-5-calls.js';
 import { useBackupStatus, useVersion6 } from './version-6-calls.js';
-import { useVersion7 } from './version-7-calls.js';
+import { useKeepOwner, useVersion7 } from './version-7-calls.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -17,6 +17,8 @@ export interface Roles {
   readonly bystander: ClusterNode;
   /** The active cluster version. */
   readonly version: number;
+  /** The relayed calls that the earlier release defines. A release can add some without a new cluster version. */
+  readonly calls: readonly string[];
   /** Returns a client that only talks to `caller`. */
   readonly connect: (stream: string) => FlotillaClient;
   /** From the same release as that client. */
@@ -25,7 +27,7 @@ export interface Roles {
 
 /** Triggers every relayed call between two of three nodes. Most go from `caller` to `leader`, a few the other way. */
 export async function relayEveryCall(roles: Roles): Promise<void> {
-  const { caller, leader, bystander, version, connect } = roles;
+  const { caller, leader, bystander, version, calls, connect } = roles;
   await using client = connect('default');
   // A drained node gets no new streams, so both start on the caller. Balancing then moves one of them.
   for (const { actor } of [bystander, leader]) await client.drainMember(actor);
@@ -46,6 +48,7 @@ export async function relayEveryCall(roles: Roles): Promise<void> {
     await useBackupStatus(relayed, 'remote');
   }
   if (version >= VERSION_7) await useVersion7(relayed, roles.defineEvents);
+  if (calls.includes('recurring.change')) await useKeepOwner(relayed);
   await until('the leader reports the lag', async () =>
     (await client.stream()).replicas.every(({ lag }) => lag !== null),
   );

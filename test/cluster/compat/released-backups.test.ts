@@ -22,7 +22,7 @@ const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 const STREAMS = ['whole', 'trimmed'];
 const pristine = 'releases before 0.4.0 cannot back up a gap';
 
-for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7', 'd3fca2f', '68dee4a'])
+for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7', 'd3fca2f', '68dee4a', '5289e1b'])
   for (const isSecure of [false, true])
     test(
       `${release} backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,

@@ -17,7 +17,7 @@ import { toArray } from './to-array.js';
 import { useVersion4 } from './version-4-calls.js';
 import { useVersion5 } from './version-5-calls.js';
 import { useVersion6 } from './version-6-calls.js';
-import { useVersion7 } from './version-7-calls.js';
+import { useKeepOwner, useVersion7 } from './version-7-calls.js';
 
 const EVENT = { namespace: '/a', data: 'text' };
 
@@ -105,6 +105,7 @@ export function testClientsOf(release: string): void {
         await useVersion6(features, defineEvents);
         if (release !== 'd3fca2f') await useVersion7(features, defineEvents);
       }
+      if (recordedList(release, 'cli').includes('recurring set: --keep-owner')) await useKeepOwner(features);
       await assertCommandsWork(cluster, release, 'features');
     }),
   );

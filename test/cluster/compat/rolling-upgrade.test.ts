@@ -5,5 +5,5 @@ import { rollingUpgradeFrom } from './rolling-upgrade.js';
 
 test(
   'a cluster of the last release is upgraded node by node under load, with a rollback',
-  rollingUpgradeFrom({ release: LAST_RELEASE, version: VERSION_7, callCount: 110 }),
+  rollingUpgradeFrom({ release: LAST_RELEASE, version: VERSION_7, callCount: 112 }),
 );

@@ -35,9 +35,15 @@ function install(node: ClusterNode, root: string): void {
   writeFileSync(`${node.logPath}.trace`, '');
 }
 
-/** Returns the calls that `node` defines, or that it has handled for the node with this actor id. */
-function traced(node: ClusterNode, kind: 'defines' | number): string[] {
+/** Returns the values of one kind of line in the node's trace; see traced-node.mjs. */
+function traced(node: ClusterNode, kind: 'defines' | 'healthy' | number): string[] {
   return readFileSync(`${node.logPath}.trace`, 'utf8').match(new RegExp(`(?<=^${kind} ).*`, 'gm')) ?? [];
+}
+
+/** No client can trigger this call. A node makes it only if its own disk hangs. */
+async function checkDiskOf(peer: ClusterNode, caller: ClusterNode): Promise<void> {
+  process.kill(caller.pid, 'SIGUSR2');
+  await until('the peer reports a healthy disk', () => traced(caller, 'healthy').includes(String(peer.actor)));
 }
 
 function pinnedClient(Client: typeof FlotillaClient, { address }: ClusterNode, stream: string): FlotillaClient {
@@ -109,9 +115,10 @@ export function rollingUpgradeFrom({ release, version, callCount }: Origin): (co
       assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_new_beginnings_total 0$/m);
     };
     /** Returns the calls that the first and the second node have answered for each other. */
-    const relay = async (): Promise<[byFirst: string[], bySecond: string[]]> => {
+    const relay = async (calls: string[]): Promise<[byFirst: string[], bySecond: string[]]> => {
       const connect = (stream: string): FlotillaClient => pinnedClient(ReleasedClient, first, stream);
-      await relayEveryCall({ caller: first, leader: second, bystander: third, version, connect, defineEvents });
+      await relayEveryCall({ caller: first, leader: second, bystander: third, version, calls, connect, defineEvents });
+      if (calls.includes('members.checkDisk')) await checkDiskOf(second, first);
       return [traced(first, second.actor), traced(second, first.actor)];
     };
 
@@ -125,10 +132,10 @@ export function rollingUpgradeFrom({ release, version, callCount }: Origin): (co
             rejectsNewDeliveryOptions(cluster.client({ hosts: address, followLeader: false })),
           ),
         );
-      const [byNewCaller, byOldLeader] = await relay();
       // The list comes from the release's own registry, so no call can be overlooked.
       const calls = traced(second, 'defines');
       assert.equal(calls.length, callCount);
+      const [byNewCaller, byOldLeader] = await relay(calls);
 
       // A leader running ad8c9e0 could not load a recursive schema and would reject every append.
       const recursive = { schemas: { '/trees': { items: { $ref: '#' } } } };
@@ -137,7 +144,7 @@ export function rollingUpgradeFrom({ release, version, callCount }: Origin): (co
 
       await restart(second, ROOT);
       await restart(first, released);
-      const [byOldCaller, byNewLeader] = await relay();
+      const [byOldCaller, byNewLeader] = await relay(calls);
       const unused = (...answered: string[][]): string[] => calls.filter((name) => !answered.flat().includes(name));
       assert.deepEqual(
         { old: unused(byOldLeader, byOldCaller), new: unused(byNewLeader, byNewCaller) },

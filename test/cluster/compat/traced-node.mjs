@@ -1,5 +1,6 @@
 // Runs the server of the build in TRACED_ROOT. Logs to TRACE_PATH the relayed calls that it defines ("defines NAME")
-// and that it has handled ("ACTOR NAME", with the actor id of the relaying node).
+// and that it has handled ("ACTOR NAME", with the actor id of the relaying node). After SIGUSR2, it also logs the
+// peers that report a healthy disk ("healthy ACTOR").
 import { appendFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -11,9 +12,10 @@ const dist = join(process.env.TRACED_ROOT, 'dist');
 const load = (path) => import(pathToFileURL(join(dist, path)).href);
 const trace = (line) => appendFileSync(process.env.TRACE_PATH, `${line}\n`);
 
-const { RelayedCalls } = await load(
-  readdirSync(dist, { recursive: true }).find((path) => basename(path) === 'relayed-calls.js'),
-);
+const files = readdirSync(dist, { recursive: true });
+const find = (name) => files.find((path) => basename(path) === name);
+
+const { RelayedCalls } = await load(find('relayed-calls.js'));
 // Releases up to 0.2.0 call this method `answerTo`.
 const method = 'register' in RelayedCalls.prototype ? 'register' : 'answerTo';
 const register = RelayedCalls.prototype[method];
@@ -33,4 +35,36 @@ RelayedCalls.prototype[method] = function (name, answer) {
   });
 };
 
+// Releases before 0.6.0 do not monitor their disk.
+if (find('disk-failover.js') !== undefined) await traceDiskChecks();
+
 await load('cli/main.js');
+
+async function traceDiskChecks() {
+  const { DiskMonitor } = await load(find('disk-monitor.js'));
+  const { DiskFailover } = await load(find('disk-failover.js'));
+  let monitor;
+  const { watch } = DiskMonitor.prototype;
+  DiskMonitor.prototype.watch = function (disk) {
+    monitor = this;
+    return watch.call(this, disk);
+  };
+  const { isHealthy } = DiskFailover.prototype;
+  DiskFailover.prototype.isHealthy = async function (peer, timeoutMs) {
+    const answer = await isHealthy.call(this, peer, timeoutMs);
+    if (answer) trace(`healthy ${peer}`);
+    return answer;
+  };
+  // Each hang ends before the peers answer, so the node asks them but does not withdraw. Like a real hang, it asks
+  // repeatedly, because a busy peer can miss the time limit.
+  const simulateHang = () => {
+    const { hang } = monitor;
+    monitor.hang = { longestMs: Number.POSITIVE_INFINITY };
+    monitor.onCheck();
+    monitor.hang = hang;
+  };
+  process.once('SIGUSR2', () => {
+    simulateHang();
+    setInterval(simulateHang, 1000).unref();
+  });
+}

@@ -1,4 +1,4 @@
-/** Uses the call that release 0.5.0 added. */
+/** Uses the calls that releases 0.5.0 and 0.6.0 added. Both have cluster version 7. */
 import assert from 'node:assert/strict';
 import type { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 
@@ -14,4 +14,16 @@ export async function useVersion7(client: FlotillaClient, define: typeof defineE
     row.change(() => []),
     { message: /migrate/ },
   );
+}
+
+/** The client and the nodes must be of 0.6.0 or later. */
+export async function useKeepOwner(client: FlotillaClient): Promise<void> {
+  const schedule = client.recurring('kept');
+  const event = { namespace: '/reports/due' };
+  const change = { cron: '@monthly', event, keepOwner: true };
+  // A plain `set` would create the schedule.
+  await assert.rejects(schedule.set(change), { code: 'NOT_FOUND' });
+  await schedule.set({ cron: '@yearly', event });
+  assert.equal((await schedule.set(change)).cron, '@monthly');
+  await schedule.delete();
 }

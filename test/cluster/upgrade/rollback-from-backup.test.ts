@@ -23,7 +23,7 @@ test('the manual states the cluster version of this release', () => {
   assert.ok(text.includes(row), `${PAGE} lacks the row ${row}; also review its section "Roll back"`);
 });
 
-for (const release of ['1e824f7', 'd3fca2f', '68dee4a'] as const)
+for (const release of ['1e824f7', 'd3fca2f', '68dee4a', '5289e1b'] as const)
   test(
     `a rollback to a backup of ${release} keeps a later CloudEvent and a later erasure`,
     withCluster({ nodes: 1 }, async (cluster) => {

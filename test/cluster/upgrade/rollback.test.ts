@@ -106,6 +106,7 @@ const ROLLBACKS = [
   ['1e824f7', VERSION_5, VERSION_6, /manifest has format 4/, /snapshot has format 5/],
   ['d3fca2f', VERSION_6, VERSION_7, /manifest has format 5/, /snapshot has format 6/],
   ['68dee4a', VERSION_7, VERSION_7 + 1, /manifest has format 6/, /snapshot has format 7/],
+  ['5289e1b', VERSION_7, VERSION_7 + 1, /manifest has format 6/, /snapshot has format 7/],
 ] as const;
 
 for (const [release, version, next, manifest, checkpoint] of ROLLBACKS)

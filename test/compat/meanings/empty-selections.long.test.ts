@@ -63,7 +63,7 @@ await ${call};`,
 const resultsOf = (outcomes: Outcome[]): string[] =>
   outcomes.map(({ observed }, at) => `${programs[at]?.label}: ${observed['error'] ?? 'accepted'}`);
 
-for (const release of ['0.4.0', '0.5.0'] as const)
+for (const release of ['0.4.0', '0.6.0'] as const)
   test(`a program of ${release} has the same empty selections refused after its upgrade`, async () => {
     const [before, after] = await Promise.all([
       outcomesOf(programs, RELEASES[release]),

@@ -9,7 +9,7 @@ import { HISTORY_EVENTS } from './draws.js';
 import type { Program } from './programs.js';
 import type { WriteProgram } from './write-programs.js';
 
-export const RELEASES = { '0.3.0': '1e824f7', '0.4.0': 'd3fca2f', '0.5.0': '68dee4a' } as const;
+export const RELEASES = { '0.3.0': '1e824f7', '0.4.0': 'd3fca2f', '0.5.0': '68dee4a', '0.6.0': '5289e1b' } as const;
 export type Release = keyof typeof RELEASES;
 
 /** The variables that the manual tells a release's users to set before they upgrade. */

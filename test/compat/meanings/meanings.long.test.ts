@@ -13,7 +13,7 @@ const programs = Array.from({ length }, (_, at) => programOf(Number(seed ?? 1) +
 const runs = new Map<string, Promise<Outcome[]>>();
 
 function outcomesWith(build: Release | 'current', variables?: object): Promise<Outcome[]> {
-  // No release so far reads the variables, so each needs only one run.
+  // No release that is compared as the later build reads the variables, so each needs only one run.
   const key = build === 'current' ? JSON.stringify([variables]) : build;
   const run =
     runs.get(key) ??
