@@ -48,7 +48,7 @@ export function localLabelCheck(
 async function definitionsOf(client: FlotillaClient): Promise<readonly DefinedLabels[]> {
   const signal = AbortSignal.timeout(LIMITS.definitionsWaitMs);
   try {
-    return await client.freeDefinitions(signal);
+    return await client.freeDefinitions({ signal });
   } catch (error) {
     if (error instanceof FlotillaError && NOTHING_TO_CHECK.has(error.code)) return [];
     const cause = signal.aborted ? 'no response in time' : messageOf(error);

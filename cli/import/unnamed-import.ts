@@ -74,7 +74,7 @@ export class UnnamedImport implements ImportRun {
   private async nameReceivers(events: readonly NewEvent[]): Promise<void> {
     const { dryRun } = this.job;
     const signal = dryRun ? AbortSignal.timeout(DRY_RUN_TIMEOUT_MS) : this.job.signal;
-    this.receivers ??= this.client.receivers({ dryRun, signal }).catch((error) => {
+    this.receivers ??= this.client.receivers({ signal }).catch((error) => {
       if (!(error instanceof FlotillaError) || (!dryRun && error.code === 'UNREACHABLE')) throw error;
       // An older node lacks these calls, and the append reports any other problem itself.
       if (dryRun && (error.code === 'UNREACHABLE' || signal.aborted))

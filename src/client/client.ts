@@ -265,15 +265,17 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     return importedRanges(this.context, name, options);
   }
 
-  /** @internal For an import without a name. A dry run may lack the permission that counting the receivers needs. */
-  async receivers({ dryRun, signal }: { dryRun: boolean; signal: AbortSignal }): Promise<Receivers> {
-    const count = dryRun ? undefined : (await listImports(this.context, '', signal)).receiverCount;
-    return await Receivers.list(this.context, { signal }, count);
+  /** @internal For an import without a name. */
+  async receivers(options: CallOptions = {}): Promise<Receivers> {
+    const signal = signalOf(options);
+    // Only the count tells a list that was skipped from an empty one.
+    const counted = this.advice.listsOnlyIfFree ? await listImports(this.context, '', signal) : undefined;
+    return await Receivers.list(this.context, { signal }, counted?.receiverCount);
   }
 
   /** @internal For a dry run. Empty if the caller may not read, or a rate limit would count the call. */
-  freeDefinitions(signal: AbortSignal): Promise<readonly DefinedLabels[]> {
-    return listDefinitions(this.context, signal, true);
+  async freeDefinitions(options: CallOptions = {}): Promise<readonly DefinedLabels[]> {
+    return await listDefinitions(this.context, signalOf(options), true);
   }
 
   /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */

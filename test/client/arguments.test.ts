@@ -63,6 +63,7 @@ const INVALID: Readonly<Record<Call, InvalidCases>> = {
   deleteImport: [[[''], 'name: ']],
   importedRanges: [],
   receivers: [],
+  freeDefinitions: [],
   discardSnapshots: [],
   definitions: [],
   findReceipt: [
@@ -247,6 +248,7 @@ const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   deleteImport: ['old'],
   importedRanges: ['old'],
   receivers: [],
+  freeDefinitions: [],
   erase: [{ glob: '/a' }],
   erasures: [],
   exportErasures: [],
