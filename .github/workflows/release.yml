@@ -38,13 +38,13 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "24"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/helm" --channel conda-forge kubernetes-helm
       - run: npm audit --omit=dev
       # The console bundles some of the development dependencies.
       - run: npm audit --audit-level=high
       - run: npm run release -- "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: ${{ runner.temp }}/release
@@ -69,7 +69,7 @@ jobs:
       - run: scripts/test-image.sh "$IMAGE"
       # The tested image is published, instead of a second build.
       - run: docker save --output "$RUNNER_TEMP/image.tar" "$IMAGE"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.arch }}
           path: ${{ runner.temp }}/image.tar
@@ -83,10 +83,10 @@ jobs:
       id-token: write
       attestations: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
       - run: sha256sum --check SHA256SUMS
         working-directory: release
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/helm" --channel conda-forge kubernetes-helm
       - id: image
         name: Push the image
@@ -138,7 +138,7 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - uses: actions/setup-node@v5
@@ -173,7 +173,7 @@ jobs:
       id-token: write
       attestations: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - uses: actions/attest-build-provenance@v3

@@ -57,7 +57,7 @@ jobs:
         with:
           node-version: "20.19"
           cache: npm
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/s3" --channel conda-forge seaweedfs=4.18 rclone=1.73
       - run: npm run setup
       - run: node test/run.mjs test/objects test/cluster/operations/total-loss.test.ts
