@@ -92,6 +92,8 @@ export class Reply {
     const { response } = this;
     // The status has already been sent, so close the connection to signal that the response is incomplete.
     if (response.headersSent) {
+      // Node.js 26 holds the latest writes in the response until the next tick, when the socket would have ended.
+      if (response.writableCorked > 0) response.uncork();
       response.socket?.destroySoon();
       return;
     }
