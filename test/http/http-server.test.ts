@@ -290,6 +290,8 @@ describe('HTTP server', () => {
     const slow = connect(port, '127.0.0.1');
     slow.write('GET /livez HTTP/1.1\r\n');
     await once(slow, 'connect');
+    // After this reply, the server has read the partial request. Closing a socket with unread data would reset it.
+    await get(port, '/livez');
     const closed = Promise.all([once(idle, 'close'), once(slow, 'close')]);
     idle.resume();
     slow.resume();
