@@ -1,6 +1,7 @@
 /** Tests that a caller who takes its time leaves a node's shared resources to others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
@@ -59,6 +60,9 @@ for (const kind of ['listings', 'traces', 'upward traces'])
       t.after(() => pages.return());
       await pages.next();
     }
+    // Each call starts one more page before it stalls, which can take longer than a listing waits for a slot.
+    await setImmediate();
+    await until('a call has stalled', () => readResources.lists.isOpen);
     const listed: string[] = [];
     for await (const page of list(OTHER, 1)) listed.push(...page.map(({ namespace }) => namespace));
     assert.deepEqual(listed, NAMES.slice(0, 1));
