@@ -3,7 +3,7 @@
  * the measured effect of each flag.
  */
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, type HeapSpaceInfo } from 'node:v8';
 import { collectGarbage, setV8Flag } from '../../src/platform/index.js';
 import { releaseFreedMemory } from './native-memory.js';
 
@@ -30,7 +30,7 @@ export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
     // The young generation may have outgrown its target during startup.
-    const excessBytes = Math.max(0, youngBytes() - 2 * SEMI_SPACE_BYTES);
+    const excessBytes = Math.max(0, (youngSpace()?.space_size ?? 0) - 2 * SEMI_SPACE_BYTES);
     return `--heap-growing-percent=${growthPercent(totalBytes - excessBytes, usedBytes)}`;
   });
 }
@@ -60,7 +60,7 @@ function setAfterCollections(choose: () => string): void {
  */
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
-  setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * SEMI_SPACE_BYTES ? 2 : 1}`);
+  setAfterCollections(() => `--semi-space-growth-factor=${semiSpaceBytes() < SEMI_SPACE_BYTES ? 2 : 1}`);
 }
 
 let isToolLimited = false;
@@ -74,8 +74,17 @@ export function limitHeapOfTool(): void {
   void releaseFreedMemory();
 }
 
-function youngBytes(): number {
-  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
+function youngSpace(): HeapSpaceInfo | undefined {
+  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+}
+
+/**
+ * Returns the capacity of one semi-space. The young generation's size is no measure of it, because Node.js 26 adds
+ * pages only as they fill. Node.js 20 and 22 exclude the page headers, so the result is rounded to whole MiB.
+ */
+function semiSpaceBytes(): number {
+  const { space_used_size: usedBytes = 0, space_available_size: availableBytes = 0 } = youngSpace() ?? {};
+  return Math.round((usedBytes + availableBytes) / 2 ** 20) * 2 ** 20;
 }
 
 /**
@@ -84,7 +93,7 @@ function youngBytes(): number {
  */
 export function optimiseEarly(): void {
   setV8Flag('--interrupt-budget=12000', [20]);
-  setV8Flag('--invocation-count-for-turbofan=600', [22, 24]);
+  setV8Flag('--invocation-count-for-turbofan=600', [22, 24, 26]);
 }
 
 const SAMPLE_MS = 8000;
@@ -147,7 +156,7 @@ function usage(): { readonly processorMs: number; readonly bytes: number } {
 
 /** GC observers run only between event loop iterations, so the young generation may have doubled several times. */
 function collect(): void {
-  if (youngBytes() > 3 * SEMI_SPACE_BYTES && process.features.inspector) void collectAndShrink();
+  if (semiSpaceBytes() > 1.5 * SEMI_SPACE_BYTES && process.features.inspector) void collectAndShrink();
   else collectGarbage();
 }
 

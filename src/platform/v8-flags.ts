@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 
 /** V8 does not promise that a flag keeps its meaning, or that it is safe to change while the process runs. */
-const TESTED_MAJORS: readonly number[] = [20, 22, 24];
+const TESTED_MAJORS: readonly number[] = [20, 22, 24, 26];
 
 /**
  * Changes a V8 flag, unless this major version of Node.js is untested or the process was started with a value for the

@@ -9,6 +9,7 @@ const FIXTURE = fileURLToPath(new URL('../support/processes/v8-flag-fixture.ts',
 
 for (const [title, version, options, expected] of [
   ['sets a flag on a tested major version', '24.1.0', [], 'true function'],
+  ['sets a flag on the newest tested major version', '26.10.0', [], 'true function'],
   ['sets no flag between tested major versions', '23.1.0', [], 'false undefined'],
   ['sets no flag on a later major version', '240.0.0', [], 'false undefined'],
   ['keeps a value from the command line', '24.1.0', ['--no-expose_gc'], 'false undefined'],
