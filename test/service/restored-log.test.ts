@@ -82,7 +82,7 @@ test('an interrupted restore leaves a complete Raft group or none, and does not 
   for (let changes = 0, ended = false; !ended; changes += 4) {
     const dataDir = await scratchDirectory(t);
     const disk = new FailingDisk(Number.POSITIVE_INFINITY);
-    const { storage, failures } = await newNode(t, dataDir, undefined, disk);
+    const { storage, failures, close: stop } = await newNode(t, dataDir, undefined, disk);
     disk.changesLeft = changes;
     const restored = restoredIn(storage, log);
     ended = await fill(restored, log)
@@ -92,10 +92,11 @@ test('an interrupted restore leaves a complete Raft group or none, and does not 
         () => false,
       );
     assert.deepEqual(failures, []);
-    // This process still holds locks on the files that the failed disk left open, so inspect a copy.
     const left = await copyOf(t, dataDir);
     disk.changesLeft = Number.POSITIVE_INFINITY;
     await restored.abandon();
+    await stop();
+    assert.deepEqual([...disk.openDatabases], [], `after ${changes} changes`);
     const { storage: next, close } = await openNode(t, left);
     const exists = next.groups().includes(ENTRY.group);
     await close();

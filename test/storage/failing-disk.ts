@@ -4,6 +4,8 @@ import { nodeDisk } from '../../src/storage/level/node-disk.js';
 /** Wraps the real disk and simulates a crash: after `changesLeft` modifications, all further ones fail. */
 export class FailingDisk implements Disk {
   changesLeft: number;
+  /** The paths of the databases that have not been closed. */
+  readonly openDatabases = new Set<string>();
   readonly readFile = nodeDisk.readFile;
   readonly list = nodeDisk.list;
   readonly databaseIsEmpty = nodeDisk.databaseIsEmpty;
@@ -52,19 +54,20 @@ export class FailingDisk implements Disk {
 
   async createDatabase(...args: Parameters<Disk['createDatabase']>): Promise<DiskDatabase> {
     this.change();
-    return this.watch(await nodeDisk.createDatabase(...args));
+    return this.watch(args[0], await nodeDisk.createDatabase(...args));
   }
 
   async openDatabase(...args: Parameters<Disk['openDatabase']>): Promise<DiskDatabase> {
-    return this.watch(await nodeDisk.openDatabase(...args));
+    return this.watch(args[0], await nodeDisk.openDatabase(...args));
   }
 
-  private watch(database: DiskDatabase): DiskDatabase {
+  private watch(path: string, database: DiskDatabase): DiskDatabase {
+    this.openDatabases.add(path);
     return {
       read: (...args) => database.read(...args),
       scan: (visit) => database.scan(visit),
       settle: () => database.settle(),
-      close: () => database.close(),
+      close: () => database.close().finally(() => this.openDatabases.delete(path)),
       write: async (...args) => {
         this.change();
         await database.write(...args);

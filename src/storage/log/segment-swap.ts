@@ -49,10 +49,13 @@ export async function stageSegments(
     machine,
     ...originOf(checkpoint),
   });
-  await writeCheckpoint(disk, segment, checkpoint.state);
-  if (records.length > 0) await segment.write(checkpoint.before, records);
-  // LevelDB keeps using the path that it was opened with, so it must be closed before the rename.
-  await segment.retire();
+  try {
+    await writeCheckpoint(disk, segment, checkpoint.state);
+    if (records.length > 0) await segment.write(checkpoint.before, records);
+  } finally {
+    // LevelDB keeps using the path that it was opened with, so it must be closed before the rename or removal.
+    await segment.retire();
+  }
   await disk.syncDirectory(dirname(segmentsPath));
   return segment.header;
 }
