@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { groupId } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
-import { createLogging, createMetrics, resolveConfig } from '../../src/node/index.js';
+import { createLogging, createMetrics, type Logging, resolveConfig } from '../../src/node/index.js';
 import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
 import { dumpNode } from '../../src/offline/index.js';
 import { afterwards, copyOf, scratchDirectory } from '../storage/fixture.js';
@@ -18,6 +18,7 @@ test('a replica reports divergence and keeps committed records that its leader l
   const ports = await freePorts(6);
   const hosts = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
   const nodes = new Map<number, RunningNode>();
+  const loggings: Logging[] = [];
   const logPath = join(dataDir, 'log');
   const start = async (actor: number): Promise<void> => {
     const own = { 'actor-id': String(actor), port: String(ports[actor - 1]), 'http-port': String(ports[actor + 2]) };
@@ -26,11 +27,13 @@ test('a replica reports divergence and keeps committed records that its leader l
     assert.ok('config' in resolved, JSON.stringify(resolved));
     const { logLevels: levels, logDestination: destination } = resolved.config;
     const logging = createLogging({ levels, destination, actor, onDrop: () => undefined });
+    loggings.push(logging);
     nodes.set(actor, await startNode(resolved.config, logging, createMetrics()));
   };
   const stopAll = async (): Promise<void> => {
     await Promise.all([...nodes.values()].map((node) => node.stop('the test stops it')));
     nodes.clear();
+    for (const logging of loggings.splice(0)) logging.close?.();
   };
   const produce = async (count: number, through: string[]): Promise<void> => {
     const client = new FlotillaClient({ hosts: through, stream: 'orders' });

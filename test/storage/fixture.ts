@@ -1,5 +1,5 @@
-import { cp, mkdtemp, readdir, rm, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { cp, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import {
   actorId,
@@ -87,10 +87,17 @@ export async function copyOf(t: TestContext, path: string): Promise<string> {
   for (;;) {
     const copy = await scratchDirectory(t);
     const before = await listingOf(path);
-    const isWhole = await cp(path, copy, { recursive: true }).then(() => true, isGone);
+    const isWhole = await cp(path, copy, { recursive: true, filter: recreateIfLock }).then(() => true, isGone);
     if (isWhole && before === (await listingOf(path))) return copy;
     await rm(copy, { recursive: true });
   }
+}
+
+/** Windows refuses to read a lock file while it is held. It is empty, so this creates it and returns false. */
+async function recreateIfLock(source: string, target: string): Promise<boolean> {
+  if (basename(source) !== 'LOCK') return true;
+  await writeFile(target, '', { mode: 0o600 });
+  return false;
 }
 
 /**

@@ -3,7 +3,7 @@
  * absent.
  */
 import assert from 'node:assert/strict';
-import { cp, readdir, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -13,6 +13,7 @@ import { FailingDisk } from './failing-disk.js';
 import {
   append,
   checksums,
+  copyOf,
   groupPath,
   membershipOf,
   newNode,
@@ -79,8 +80,7 @@ async function leftAfterEach(
       () => true,
       () => false,
     );
-    const left = await scratchDirectory(t);
-    await cp(dir, left, { recursive: true });
+    const left = await copyOf(t, dir);
     disk.changesLeft = Number.POSITIVE_INFINITY;
     await node.close().catch((error: unknown) => assert.match(String(error), /the process has ended/));
     const again = await openNode(t, left, SEGMENT_BYTES);
@@ -144,7 +144,7 @@ test('startup fails instead of recreating a replica whose directory is missing',
   await node.storage.createGroup(COMING);
   await node.close();
   await rm(join(dirname(groupPath(dir)), '7'), { recursive: true });
-  await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /groups\/7 is missing/ });
+  await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /groups.7 is missing/ });
 });
 
 test('rejects a write to a Raft group that is being removed, without stopping the node', async (t) => {

@@ -11,7 +11,7 @@ const FREE_BYTES_MIN = 4 * 2 ** 30;
  * spend half of their time in fsync. Soak runs use the disk, as do the nodes of cluster tests.
  */
 export function scratchRoot(): string {
-  if (IS_SOAK) return tmpdir();
+  if (IS_SOAK || process.platform !== 'linux') return tmpdir();
   try {
     accessSync(IN_MEMORY, constants.W_OK);
     const { bavail, bsize } = statfsSync(IN_MEMORY);

@@ -12,6 +12,7 @@ import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../.
 import { needsLinux, needsPosix } from '../../support/needs.js';
 import { programArguments } from '../../support/processes/program.js';
 import {
+  afterwards,
   append,
   GROUP,
   membershipOf,
@@ -98,7 +99,7 @@ test('each start increments the boot counter and keeps the rest of the identity'
 
 test('the set of founders cannot change once the node has promised it', async (t) => {
   const directory = await open(await scratchDirectory(t));
-  t.after(() => directory.close());
+  afterwards(t, () => directory.close());
   await directory.promise(membersOf(1, 2));
   await directory.promise(membersOf(2, 1));
   await assert.rejects(directory.promise(membersOf(1, 2, 3)), /must not change/);

@@ -9,7 +9,7 @@ import { readSlots, TwoSlotFile } from '../../../src/storage/disk/two-slot-file.
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { HardStateFile, type StoredHardState } from '../../../src/storage/log/hard-state-file.js';
 import type { Marker } from '../../../src/storage/log/index.js';
-import { scratchDirectory } from '../fixture.js';
+import { afterwards, scratchDirectory } from '../fixture.js';
 
 const SLOTS = [0, 4096];
 
@@ -153,7 +153,7 @@ test('a second vote in a term violates an invariant', async (t) => {
   const path = join(await scratchDirectory(t), 'hard-state');
   await HardStateFile.create(nodeDisk, path, { term: term(4), vote: actorId(1) });
   const file = await HardStateFile.open(nodeDisk, path);
-  t.after(() => file.close());
+  afterwards(t, () => file.close());
   await assert.rejects(file.write({ term: term(4), vote: actorId(2) }), /second vote/);
   await assert.rejects(file.write({ term: term(4), vote: undefined }), /second vote/);
   await assert.rejects(file.write({ term: term(3), vote: undefined }), /went back/);

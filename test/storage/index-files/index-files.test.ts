@@ -13,7 +13,7 @@ import { coverageOf } from '../../../src/stream/event-index/tree/run.js';
 import { writeRun } from '../../../src/stream/event-index/tree/run-writer.js';
 import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
 import { recordsOf } from '../event-records.js';
-import { scratchDirectory } from '../fixture.js';
+import { afterwards, scratchDirectory } from '../fixture.js';
 
 /** A worker thread needs the built files. */
 const BUILT = new URL('../../../dist/src/storage/index-files/merge-thread.js', import.meta.url).href;
@@ -28,7 +28,7 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
     segmentBytes: 0,
     hasSpaceFor: () => true,
   });
-  t.after(() => folder.close());
+  afterwards(t, () => folder.close());
   const records = recordsOf(
     Array.from({ length: 500 }, (_, at) => `/a/${at}`),
     4 * recordsPerRun,

@@ -10,7 +10,7 @@ import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';
 import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
 import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.js';
 import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
-import { checksums, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../fixture.js';
+import { afterwards, checksums, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../fixture.js';
 
 async function newSegment(t: TestContext): Promise<Segment> {
   const path = `${await scratchDirectory(t)}/segments`;
@@ -35,7 +35,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
     membership: membershipOf(1),
     membershipIndex: logIndex(0),
   });
-  t.after(async () => {
+  afterwards(t, async () => {
     await segment.retire();
     openDatabases.stop();
   });
