@@ -40,8 +40,9 @@ COPY docs docs
 # A new volume inherits the owner of its mount point.
 RUN ln -s "/opt/flotilla/$(node -p 'require("./package.json").bin.flotilla')" /usr/local/bin/flotilla \
     && mkdir -m 0700 /data /backup \
-    && chown node:node /data /backup
-USER node
+    && chown 1000:1000 /data /backup
+# The base image's user `node`. Kubernetes can enforce `runAsNonRoot` only if the user is numeric.
+USER 1000:1000
 VOLUME /data
 EXPOSE 3000 4000
 STOPSIGNAL SIGTERM

@@ -148,14 +148,19 @@ test('Dockerfile: the image has the files that the CLI needs, and every page tha
   assert.deepEqual(missingPages(image), []);
 });
 
-test('Dockerfile: uses a non-root user, only production dependencies and a health check', () => {
+test('Dockerfile: uses only production dependencies, and has a health check', () => {
   const last = lastStage();
-  assert.match(last, /^USER node$/m);
   assert.match(last, /^HEALTHCHECK [\s\S]*\/livez/m);
   assert.match(last, /COPY --from=packages/);
   assert.match(read('Dockerfile'), /npm ci --omit=dev --ignore-scripts/);
-  // The non-root user cannot create /data, so it must own the directory before the volume is declared.
-  assert.ok(last.indexOf('chown node:node /data') < last.indexOf('VOLUME /data'));
+});
+
+test("Dockerfile: the user is numeric, is the chart's default, and owns the data directory", () => {
+  const { uid, gid } = parse(read('cluster-examples/helm/values.yaml')).user;
+  assert.notEqual(uid, 0);
+  assert.deepEqual(lastStage().match(/^USER .*/gm), [`USER ${uid}:${gid}`]);
+  // The user cannot create /data, so it must own the directory before the volume is declared.
+  assert.match(lastStage(), new RegExp(`chown ${uid}:${gid} /data .*^VOLUME /data$`, 'ms'));
 });
 
 test('Dockerfile: installs an init process and runs the node under it', () => {
