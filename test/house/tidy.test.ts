@@ -3,6 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import semver from 'semver';
 import * as v from 'valibot';
 import { callbacksIntoDecisions, impurities } from './pure-rules.js';
 import {
@@ -21,7 +22,13 @@ import { lateFields } from './wiring-rules.js';
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const versions = v.record(v.string(), v.string());
 const manifest = v.parse(
-  v.object({ scripts: versions, dependencies: versions, devDependencies: versions, overrides: versions }),
+  v.object({
+    engines: v.object({ node: v.string() }),
+    scripts: versions,
+    dependencies: versions,
+    devDependencies: versions,
+    overrides: versions,
+  }),
   JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')),
 );
 const lockfileText = readFileSync(join(ROOT, 'package-lock.json'), 'utf8');
@@ -31,6 +38,8 @@ const lockfile = v.parse(
       v.string(),
       v.object({
         version: v.optional(v.string()),
+        dev: v.optional(v.boolean()),
+        engines: v.optional(v.object({ node: v.optional(v.string()) })),
         dependencies: v.optional(versions),
         devDependencies: v.optional(versions),
         optionalDependencies: v.optional(versions),
@@ -87,6 +96,19 @@ test('the lockfile lists the optional packages of every platform, as npm ci requ
   );
 });
 
+test('every dependency runs on all supported versions of Node.js, and every tool on the oldest', () => {
+  const supported = manifest.engines.node;
+  const oldest = String(semver.minVersion(supported));
+  const unfit = Object.entries(lockfile.packages).filter(
+    ([, { dev, engines }]) => !semver.subset(dev ? oldest : supported, engines?.node ?? '*'),
+  );
+  none(unfit.map(([path, { engines }]) => `${path} needs Node.js ${engines?.node}`));
+});
+
+test('npm installs the tools on every supported version of Node.js, although some of them exclude a few', () => {
+  assert.doesNotMatch(readFileSync(join(ROOT, '.npmrc'), 'utf8'), /^engine-strict/m);
+});
+
 test('the lockfile contains no registry URLs', () => assert.ok(!lockfileText.includes('"resolved"')));
 
 for (const [name, floor] of Object.entries(FLOORS)) {
@@ -95,7 +117,7 @@ for (const [name, floor] of Object.entries(FLOORS)) {
     assert.ok(found.length > 0, `${name} is not in the lockfile: is its minimum still needed?`);
     none(
       found
-        .filter(([, entry]) => isBelow(entry.version ?? '0', floor))
+        .filter(([, entry]) => semver.lt(entry.version ?? '0.0.0', floor))
         .map(([path, entry]) => `${path} ${entry.version}`),
     );
   });
@@ -105,12 +127,3 @@ test('the CI script is executable', () => {
   for (const path of ['.ci/run'])
     assert.ok((statSync(join(ROOT, path)).mode & 0o111) !== 0, `${path} is not executable`);
 });
-
-function isBelow(version: string, floor: string): boolean {
-  const [one, other] = [version, floor].map((text) => text.split(/[.-]/).slice(0, 3).map(Number));
-  for (let part = 0; part < 3; part++) {
-    const difference = (one?.[part] ?? 0) - (other?.[part] ?? 0);
-    if (difference !== 0) return difference < 0;
-  }
-  return false;
-}
