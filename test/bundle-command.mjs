@@ -48,7 +48,7 @@ export async function bundleCommand(root) {
  * valid for one set of V8 flags. This flag delays optimization, like `OPTIMISE_LATE` in cluster-node.ts on Node.js 20.
  */
 export function quickStartArguments(bundle) {
-  if (process.features.cached_builtins || !process.versions.node.startsWith('24.')) return [];
+  if (process.features.cached_builtins || !/^2[46]\./.test(process.versions.node)) return [];
   const flag = '--invocation-count-for-turbofan=10000';
   const path = `${bundle}.snapshot-${process.version}`;
   if (!existsSync(path)) {
