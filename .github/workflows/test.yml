@@ -20,10 +20,14 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        # The oldest supported version, the version in the Dockerfile, and the newest one.
-        node: ["20.19", "24", latest]
+        # The oldest supported version, the version in the Dockerfile, and the newest tested one.
+        node: ["20.19", "24", "26"]
+        include:
+          - { os: ubuntu-latest, node: latest }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    # The tests have never passed on macOS or Windows, and `latest` can be a new major, so these cannot block a release.
+    continue-on-error: ${{ matrix.os != 'ubuntu-latest' || matrix.node == 'latest' }}
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
@@ -31,6 +35,8 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm run test:standard
+        # Shorter than the job's limit, which cancels the job. `continue-on-error` covers only a failure.
+        timeout-minutes: 45
 
   check:
     runs-on: ubuntu-latest

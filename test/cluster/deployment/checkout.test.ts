@@ -14,6 +14,17 @@ test('the GitHub workflow passes actionlint and covers Linux, macOS and Windows'
   assert.deepEqual(os, ['ubuntu-latest', 'macos-latest', 'windows-latest']);
 });
 
+test('only Linux with a version of Node.js that .ci/run tests can block a release', () => {
+  const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+  const job = parse(read('.github/workflows/test.yml')).jobs.test;
+  const oldest = /[\d.]+/.exec(JSON.parse(read('package.json')).engines.node)?.[0];
+  const image = /^FROM node:(\d+)/m.exec(read('Dockerfile'))?.[1];
+  const newest = /^newest_node=(\d+)$/m.exec(read('.ci/run'))?.[1];
+  assert.deepEqual(job.strategy.matrix.node, [oldest, image, newest]);
+  assert.match(job['continue-on-error'], /{{ matrix.os != 'ubuntu-latest' \|\| matrix.node == 'latest' }}/);
+  assert.ok(job.steps.at(-1)['timeout-minutes'] < job['timeout-minutes'], 'a hang would cancel the job');
+});
+
 test('a checkout with the default settings of Git for Windows has LF line endings', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-checkout-'));
   t.after(() => rmSync(folder, { recursive: true }));
