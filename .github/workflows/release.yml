@@ -144,14 +144,11 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "24"
+      # npm needs no token, because each package has this file and environment as its trusted publisher.
       - name: Publish the package
         env:
           PACKAGE: ${{ matrix.package }}
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
-          # Without a token, npm uses trusted publishing.
-          registry=$(npm config get registry)
-          [[ -z $NPM_TOKEN ]] || npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
           if [[ $GITHUB_REF_NAME == *-* ]]; then export NPM_CONFIG_TAG=next; fi
           archive=./$PACKAGE-${GITHUB_REF_NAME#v}.tgz
           if npm publish "$archive" --provenance --access public; then exit 0; fi
