@@ -46,7 +46,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       concernsTags: true,
       started(stream) {
-        const lookup = stream['conditions'];
+        const lookup = stream['appender']['conditions'];
         const lastEvents = lookup.lastEventsSync.bind(lookup);
         lookup.lastEventsSync = (body) => lastEvents(body)?.map((event) => ({ ...event, tags: undefined }));
       },
@@ -68,7 +68,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       concernsClients: true,
       started(stream) {
-        const lookup = stream['conditions'];
+        const lookup = stream['appender']['conditions'];
         const search = lookup['newestConflict'].bind(lookup);
         lookup['newestConflict'] = (condition, seen, through, waiter) =>
           search(condition, seen, logIndex(Math.max(0, through - 8)), waiter);
@@ -80,7 +80,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       concernsClients: true,
       started(stream) {
-        const lookup = stream['conditions'];
+        const lookup = stream['appender']['conditions'];
         const search = lookup['newestConflict'].bind(lookup);
         lookup['newestConflict'] = (condition, seen, through, waiter) =>
           search(condition, Math.max(seen, through - 8), through, waiter);

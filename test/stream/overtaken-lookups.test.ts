@@ -12,7 +12,7 @@ test('a conditional append commits although bulk writes outrun each of its looku
   const cluster = new TestCluster({ founders: [1] });
   await cluster.elect(1);
   const stream = cluster.stream(1);
-  const lookups = stream['conditions'];
+  const lookups = stream['appender']['conditions'];
   const lookUp = lookups.lookUp.bind(lookups);
   t.mock.method(lookups, 'withoutLookup', () => undefined);
   t.mock.method(lookups, 'lookUp', async (...terms: Parameters<typeof lookUp>) => {

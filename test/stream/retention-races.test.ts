@@ -115,11 +115,11 @@ test('a condition on types continues its search after events that are removed me
 test('a recheck finds a newer violating event after the first one has been removed', async (t) => {
   const { stream, append, keepFrom } = await leaderWithEvents(t, '/user');
   const conditions = compileConditions([{ globs: ['/user'] }]);
-  const before = await stream['conditions'].lookUp(conditions);
+  const before = await stream['appender']['conditions'].lookUp(conditions);
   assert.equal(before.brokenBy?.counter, 1);
   await append('/user');
   await keepFrom(2);
-  assert.equal((await stream['conditions'].lookUp(conditions, before)).brokenBy?.counter, 2);
+  assert.equal((await stream['appender']['conditions'].lookUp(conditions, before)).brokenBy?.counter, 2);
 });
 
 test('finds retained parked events if retention removes older events during the search', async (t) => {

@@ -48,7 +48,8 @@ async function load(terms: QueryTerms, afterCounter = 0) {
 const read = async (filter: QueryTerms) => (await readWith(stream, { filter })).counters;
 
 async function conflict(terms: QueryTerms) {
-  return (await stream['conditions'].lookUp(compileConditions([{ ...terms, globs: [] }]))).brokenBy?.counter;
+  return (await stream['appender']['conditions'].lookUp(compileConditions([{ ...terms, globs: [] }]))).brokenBy
+    ?.counter;
 }
 
 test('an idle index has few runs and takes less than twice the size of the event data', () => {

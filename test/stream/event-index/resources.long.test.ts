@@ -27,7 +27,10 @@ test('reads, gets, conditions and listings of one aggregate read a few index blo
     [() => counters({ filter: aggregate(1), latest: true }), [8002]],
     [() => counters({ filter: aggregate(ACCOUNTS) }), []],
     [async () => (await stream.events.get(counter(778), UNSLICED))?.namespace, '/accounts/777/deposited'],
-    [async () => (await stream['conditions'].lookUp(compileConditions([aggregate(1)]))).brokenBy?.counter, 8002],
+    [
+      async () => (await stream['appender']['conditions'].lookUp(compileConditions([aggregate(1)]))).brokenBy?.counter,
+      8002,
+    ],
     [
       async () => (await stream.namespaces({ namespaces: compileGlob('/accounts/1/*'), after: '' }).next()).value.count,
       5,
