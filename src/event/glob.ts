@@ -30,6 +30,11 @@ export interface Glob extends NamespaceFilter {
 /** Matches every namespace except system namespaces. */
 export const DEFAULT_GLOB = '/**/*';
 
+/** Whether a pattern is a spelling of the default glob, which also matches names without a leading slash. */
+export function isDefaultGlob(pattern: string): boolean {
+  return /^\/?(?:\*\*\/)+\*$/.test(pattern);
+}
+
 // Edge cases that the documented glob syntax leaves open. The pattern and the name are split at slashes and compared
 // component by component. "/foo" has two components, the first of them empty, and "/foo/" has three.
 //
@@ -70,7 +75,7 @@ function compileNow(pattern: string, field: string): Glob {
   const prefix = isPlain ? path : textOf(tokens.slice(0, literals));
   const isAnythingBelow =
     literals === tokens.length - 2 && tokens.at(-2)?.kind === 'recursive' && tokens.at(-1)?.kind === 'star';
-  const everything = isAnythingBelow && (prefix === '' || prefix === '/') && !pattern.endsWith('**');
+  const everything = isAnythingBelow && isDefaultGlob(pattern);
   const system = pattern.startsWith(SYSTEM_NAMESPACE_PREFIX);
   const matchesForm = everything ? () => true : matcherOf();
   const matches = (namespace: string): boolean => (system || !isSystemNamespace(namespace)) && matchesForm(namespace);

@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
-import { compileGlob, DEFAULT_GLOB, type Glob, literalGlob, type NamespaceFilter } from './glob.js';
+import { compileGlob, DEFAULT_GLOB, type Glob, isDefaultGlob, literalGlob, type NamespaceFilter } from './glob.js';
 import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
 import { compileTemplates } from './templates.js';
 import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
@@ -117,9 +117,13 @@ function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literal
 
 /**
  * Every namespace of the filter matches a glob in each of the lists, apart from leading dots and the case of
- * components without digits.
+ * components without digits. No list has the default glob, so a caller can compare any glob component by component.
  */
-export function globListsOf({ globLists, globs, prefixes }: NamespaceFilter): (readonly string[])[] {
+export function globListsOf(filter: NamespaceFilter): (readonly string[])[] {
+  return declaredListsOf(filter).filter((globs) => !globs.some(isDefaultGlob));
+}
+
+function declaredListsOf({ globLists, globs, prefixes }: NamespaceFilter): (readonly string[])[] {
   if (globLists !== undefined) return globLists();
   if (globs !== undefined) return [globs];
   return prefixes.includes('') ? [] : [prefixes.map(literalGlob).flatMap(globsOfPrefix)];

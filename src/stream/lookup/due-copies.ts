@@ -45,28 +45,45 @@ export function withDueCopies({ namespaces, items, condition }: Filter): GroupFi
 
 function withDueNamespaces(filter: NamespaceFilter): NamespaceFilter {
   const { names, prefixes } = filter;
-  const coversCopies = prefixes.some((prefix) => DUE_ROOT.startsWith(prefix));
   return {
     names: names && [...names, ...names.map(dueNamespace)],
-    prefixes: coversCopies ? prefixes : [...prefixes, ...prefixes.map(dueNamespace)],
-    globLists: () => globListsOf(filter).map((globs) => [...globs, ...globs.map(dueGlob)]),
+    prefixes: [...prefixes, ...prefixes.map(duePrefix)],
+    globLists: () => globListsOf(filter).map((globs) => [...globs, ...globs.flatMap(dueGlobs)]),
     matches: (namespace) => filter.matches(deliveredNamespace(namespace)),
   };
-}
-
-/** Matches at least the due copies of a glob's namespaces. */
-function dueGlob(glob: string): string {
-  // These may match names both with and without a leading slash.
-  if (/^[/*]*$/.test(glob)) return '**';
-  if (glob.startsWith('*')) return `/${glob}`;
-  return dueNamespace(glob);
 }
 
 /** Matches the due copies of the events in some namespaces. */
 export function dueCopiesOf(filter: NamespaceFilter): NamespaceFilter {
   return {
-    prefixes: filter.prefixes.includes('') ? [DUE_ROOT] : filter.prefixes.map(dueNamespace),
-    globLists: () => globListsOf(filter).map((globs) => globs.map(dueGlob)),
+    prefixes: filter.prefixes.map(duePrefix),
+    globLists: () => globListsOf(filter).map((globs) => globs.flatMap(dueGlobs)),
     matches: (namespace) => isDueNamespace(namespace) && filter.matches(deliveredNamespace(namespace)),
   };
 }
+
+/** The empty prefix covers names both with and without a leading slash. */
+function duePrefix(prefix: string): string {
+  return prefix === '' ? DUE_ROOT : dueNamespace(prefix);
+}
+
+/**
+ * Globs that together match at least the due copies of a glob's namespaces. The name of a copy is a slash, a marker and
+ * the original's name, so the marker joins the first component, which is empty if the name has a leading slash. The
+ * cases are the parts of a glob that can match that component.
+ */
+function dueGlobs(glob: string): string[] {
+  const rest = glob.replace(LEADING_RECURSION, '');
+  // The `**` matches either the first component, or nothing.
+  if (rest !== glob) return [`/**/${rest}`, ...dueGlobs(rest)];
+  // A star also matches the marker.
+  if (glob.startsWith('*')) return [`/${glob}`];
+  // A glob that ignores case cannot name such a component, because the marker changes its lower case.
+  if (LONE_SIGMA.test(glob)) return [dueNamespace(`*${glob}`)];
+  // Anything else shows whether the name has a leading slash.
+  return [dueNamespace(glob)];
+}
+
+const LEADING_RECURSION = /^(?:\*\*\/)+/;
+/** The only letter whose lower case depends on what precedes it: it has a final form at the end of a word. */
+const LONE_SIGMA = /^\p{Case_Ignorable}*[Σσς](?!\p{Lowercase_Letter}|\p{Uppercase_Letter})/u;

@@ -88,8 +88,6 @@ function pathsOf(filter: NamespaceFilter): string[][] {
 }
 
 function pathOf(glob: string): string[] {
-  // The default glob also matches names without a leading slash.
-  if (/^[/*]*$/.test(glob)) return [MANY];
   const components = glob.toLowerCase().split('/');
   const path: string[] = [];
   for (const component of components) {

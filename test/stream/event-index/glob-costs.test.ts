@@ -174,7 +174,7 @@ for (const paidShare of [0, 0.6])
 test('tails, conditions and erasures find rare events without a scan', async () => {
   const expected = matching(REFUNDS);
   assert.deepEqual((await cheaply(() => readWith(stream, { filter: REFUNDS, tail: true }))).counters, expected);
-  const guard = await cheaply(() => stream['conditions'].lookUp(compileConditions([REFUNDS])));
+  const guard = await cheaply(() => stream['appender']['conditions'].lookUp(compileConditions([REFUNDS])));
   assert.equal(guard.brokenBy?.counter, expected.at(-1));
   const counts = await cheaply(() => stream.eraser.count(compileErasureSelector({ filter: REFUNDS })));
   assert.equal(counts.events, expected.length);
@@ -216,6 +216,17 @@ test('a consumer group counts its backlog, and a webhook delivers it, without a 
     while (posted.length < 5) await stream.group.state.reached(stream.group.state.appliedIndex + 1);
   });
   assert.deepEqual(posted, matching(REFUNDS));
+});
+
+test('the globs that cover due copies add no scan to a glob that starts with **', async () => {
+  for (const [at, glob] of ['**/refunded', '**/gifts/*/placed'].entries()) {
+    const settings = { ...GROUP_SETTINGS, filter: { globs: [glob] } };
+    const { backlog } = await cheaply(async () => {
+      await stream.consumers.change({ action: 'create', name: `any-${at}`, position: 0, settings });
+      return await stream.consumers.count(stream.state.groups.get(`any-${at}`) ?? assert.fail(), 1000);
+    });
+    assert.equal(backlog, 5, glob);
+  }
 });
 
 async function untagged(terms: QueryTerms, limit = 10) {

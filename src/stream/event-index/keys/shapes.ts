@@ -1,4 +1,5 @@
 import { ByteSink, ByteSource } from '../../../base/index.js';
+import { isDefaultGlob } from '../../../event/index.js';
 import { KEY_KINDS } from './keys.js';
 import {
   type Coverage,
@@ -108,7 +109,7 @@ function hashOf(text: string, start: number, end: number): number {
 
 export function shapeOfGlob(glob: string): Shape {
   // A character class may contain a slash, and the default glob also matches names without a leading slash.
-  if (glob.includes('[') || /^[/*]*$/.test(glob)) return [ANY_DEPTH];
+  if (glob.includes('[') || isDefaultGlob(glob)) return [ANY_DEPTH];
   const components = glob.split('/');
   return shapeOf(glob).map((hash, at) => {
     const component = components[at] ?? '';
