@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compileGlob } from '../../src/event/index.js';
 import { fc } from '../support/fast-check.js';
-import { referenceGlob } from './glob-reference.js';
+import { referenceGlob } from '../support/selection/reference-glob.js';
 
 const patternText = fc.string({
   unit: fc.constantFrom('/', '/', '.', 'a', 'b', '*', '**', '?', '[', ']', '!', '-', '$', '😀', '[a]', '[!a]', '/**/'),

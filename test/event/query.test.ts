@@ -10,7 +10,7 @@ import {
   type QueryTerms,
 } from '../../src/event/index.js';
 import { fc } from '../support/fast-check.js';
-import { referenceGlob } from './glob-reference.js';
+import { referenceFilter } from '../support/selection/reference-filter.js';
 
 const NAMESPACES = ['/a', '/a/1', '/a/10', '/a/.x', '/a/1/b', '/ab', '/b/1', '/b/*', '/$dead', '/$dead/1'];
 const EVENTS: QueriedFields[] = NAMESPACES.flatMap((namespace) =>
@@ -36,39 +36,12 @@ const anyQuery = fc.record({
   ),
 });
 
-const isMatchOf = (globs: readonly string[], name: string): boolean =>
-  globs.some((glob) => referenceGlob(glob)?.(name));
-
-/** Returns undefined if the item does not select namespaces. */
-function selects({ globs = [], subtrees = [], templates = [] }: QueryItem, name: string): boolean | undefined {
-  if (globs.length + subtrees.length + templates.length === 0) return undefined;
-  return isMatchOf([...globs, ...templates], name) || subtrees.some((root) => `${name}/`.startsWith(`${root}/`));
-}
-
-function isMatch(terms: QueryTerms, { namespace, type = '', tags: own = [] }: QueriedFields): boolean {
-  const hasFields = ({ types = [], tags = [] }: QueryItem): boolean =>
-    (types.length === 0 || types.includes(type)) && tags.every((tag) => own.includes(tag));
-  const items: readonly QueryItem[] = terms.anyOf?.length ? terms.anyOf : [{}];
-  const isInNamespaces = (item: QueryItem): boolean => {
-    const verdicts = [selects(terms, namespace), selects(item, namespace)].filter((each) => each !== undefined);
-    return verdicts.length === 0 ? !namespace.startsWith('/$') : verdicts.every(Boolean);
-  };
-  return (
-    hasFields(terms) &&
-    !isMatchOf(terms.exclude ?? [], namespace) &&
-    items.some((item) => hasFields(item) && isInNamespaces(item))
-  );
-}
-
 test('a compiled query matches what its terms describe, and its prefixes cover every match', () => {
   fc.assert(
     fc.property(anyQuery, (terms) => {
       const query = compileQuery(terms);
       const matches = EVENTS.filter((event) => matchesQuery(query, event));
-      assert.deepEqual(
-        matches,
-        EVENTS.filter((event) => isMatch(terms, event)),
-      );
+      assert.deepEqual(matches, EVENTS.filter(referenceFilter(terms)));
       const { prefixes, names } = query.namespaces;
       for (const { namespace } of matches)
         assert.ok(names?.includes(namespace) ?? prefixes.some((prefix) => (namespace + NAME_END).startsWith(prefix)));

@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex } from '../../src/base/index.js';
-import { compileGlob, type Event } from '../../src/event/index.js';
+import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex, seededRandom } from '../../src/base/index.js';
+import type { Event } from '../../src/event/index.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { getEvent } from '../../src/service/streams/events.js';
 import { packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { fc } from '../support/fast-check.js';
+import { RandomInputs } from '../support/selection/random-inputs.js';
+import { referenceFilter } from '../support/selection/reference-filter.js';
 import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
 
 const BEGIN_MS = 1_700_000_000_000;
@@ -16,7 +18,12 @@ const code =
   (error: unknown) =>
     error instanceof FlotillaError && error.code === expected && message.test(error.message);
 
-const namespaces = fc.array(fc.constantFrom('/a', '/a/b', '/b', '/c/d'), { minLength: 1, maxLength: 6 });
+const inputs = (seed: number) => new RandomInputs(seededRandom(seed));
+const namespace = fc.noBias(fc.nat()).map((seed) => {
+  const draws = inputs(seed);
+  return draws.chance(0.15) ? draws.systemEvent().namespace : draws.namespace();
+});
+const namespaces = fc.array(namespace, { minLength: 1, maxLength: 6 });
 const batches: fc.Arbitrary<ModelBatch[]> = fc.array(
   fc.record({ namespaces, movesMs: fc.integer({ min: -300, max: 400 }), joins: fc.boolean() }),
   { minLength: 1, maxLength: 25 },
@@ -26,7 +33,7 @@ const batches: fc.Arbitrary<ModelBatch[]> = fc.array(
 const share = fc.double({ min: 0, max: 1, noNaN: true });
 const maybe = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(arbitrary, { nil: undefined });
 const asks = fc.record({
-  glob: fc.constantFrom('', '/a', '/a/**', '/*', '/none'),
+  globSeed: fc.noBias(fc.nat()),
   start: maybe(fc.record({ at: share, included: fc.boolean() })),
   end: maybe(fc.record({ at: share, included: fc.boolean() })),
   since: maybe(share),
@@ -62,10 +69,12 @@ function translate(ask: Ask, events: readonly ModelEvent[]): { request: Partial<
     untilMs: until,
   };
   const notBeforeMs = ask.notBefore === undefined ? 0 : timeAt(events, ask.notBefore);
+  const draws = inputs(ask.globSeed);
+  const globs = draws.maybe(draws.pick([[], ['**'], ['/**']]), 0.5) ?? draws.globsFor(draws.pick(events).namespace);
   const request: Partial<ReadRequest> = {
     ...bounds,
     filter: {
-      globs: ask.glob === '' ? [] : [ask.glob],
+      globs,
       where: ask.notBefore === undefined ? [] : [`timestamp >= ${new Date(notBeforeMs).toISOString()}`],
     },
     tail,
@@ -75,9 +84,9 @@ function translate(ask: Ask, events: readonly ModelEvent[]): { request: Partial<
     packed: ask.packed,
   };
 
-  const glob = compileGlob(ask.glob === '' ? '/**/*' : ask.glob);
+  const selects = referenceFilter({ globs });
   const selected = events.filter(({ counter, namespace, timestampMs, logTimeMs }) => {
-    if (!glob.matches(namespace) || timestampMs < notBeforeMs) return false;
+    if (!selects({ namespace }) || timestampMs < notBeforeMs) return false;
     if (ask.start !== undefined && counter < idAt(ask.start.at) + (ask.start.included ? 0 : 1)) return false;
     if (end !== undefined && counter > idAt(end.at) - (end.included ? 0 : 1)) return false;
     return logTimeMs >= (since ?? 0) && logTimeMs < (until ?? Number.POSITIVE_INFINITY);

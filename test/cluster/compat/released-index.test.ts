@@ -6,19 +6,19 @@ import { test } from 'node:test';
 import { importBuilt } from '../../../scripts/compat/cli-flags.js';
 import { seededRandom } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { compileGlob } from '../../../src/event/index.js';
 import { open } from '../../../src/node/index.js';
 import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
 import { scratchDirectory } from '../../storage/fixture.js';
-import { GlobInputs } from '../../stream/event-index/glob-inputs.js';
 import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 import { releaseBuild } from './release-build.js';
 import { toArray } from './to-array.js';
 
 /** Appends events, adds tags to some, and erases others. */
-async function change(client: FlotillaClient, draws: GlobInputs, records: number): Promise<void> {
+async function change(client: FlotillaClient, draws: RandomInputs, records: number): Promise<void> {
   for (let record = 0; record < records; record++) await client.append(draws.events());
   const all = (await toArray(client.read())).filter(({ type }) => type !== 'marked');
   const sample = () => all.filter(() => draws.random() < 0.03);
@@ -26,15 +26,15 @@ async function change(client: FlotillaClient, draws: GlobInputs, records: number
   await (await client.erase({ ids: sample().map(({ id }) => id) })).purged();
 }
 
-async function compare(client: FlotillaClient, draws: GlobInputs): Promise<void> {
+async function compare(client: FlotillaClient, draws: RandomInputs): Promise<void> {
   const all = await toArray(client.read());
   const newest = new Map(all.map((event) => [event.namespace, event]));
   const linesOf = (events: typeof all) => events.map(({ id, namespace, tags }) => `${id} ${namespace} ${tags}`);
   for (let round = 0; round < 20; round++) {
     const sample = draws.pick(all);
     const [glob, tag] = [draws.globFor(sample.namespace), draws.maybe(sample.tags?.at(-1))];
-    const filter = compileGlob(glob);
-    const matching = all.filter(({ namespace }) => filter.matches(namespace));
+    const selects = referenceFilter({ globs: [glob] });
+    const matching = all.filter(({ namespace }) => selects({ namespace }));
     const options = { glob, tags: tag && [tag], backwards: draws.random() < 0.5, latest: draws.random() < 0.3 };
     const expected = matching
       .filter((event) => !options.latest || newest.get(event.namespace) === event)
@@ -49,7 +49,7 @@ async function compare(client: FlotillaClient, draws: GlobInputs): Promise<void>
 
 for (let seed = 1; seed <= scaled(1, 20); seed++)
   test(`globs equal a scan on the index files of 0.4.0, with seed ${seed}`, async (context) => {
-    const [draws, dataDir] = [new GlobInputs(seededRandom(seed)), await scratchDirectory(context)];
+    const [draws, dataDir] = [new RandomInputs(seededRandom(seed)), await scratchDirectory(context)];
     const options = { dataDir, flags: { 'segment-bytes': '1MiB' } };
     const oldRuns = () => readdirSync(join(dataDir, 'node-1/groups/1/index')).filter((name) => name.endsWith('.run'));
     const markers = [newMarker(), newMarker()];

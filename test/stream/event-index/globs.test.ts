@@ -1,45 +1,37 @@
 /** Random globs select the same events through the index as in a scan, whatever has happened to the index. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { finish, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.js';
 import {
+  compileNamespaces,
   compileQuery,
-  dueNamespace,
   ERASED_NAMESPACE,
   type Event,
   formatEventId,
-  globListsOf,
-  matchesQuery,
-  type Query,
+  narrowed,
 } from '../../../src/event/index.js';
-import { ComponentPattern, componentKeysOf } from '../../../src/stream/event-index/keys/component-keys.js';
+import { ComponentPattern } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { withDueCopies } from '../../../src/stream/lookup/due-copies.js';
-import { selected } from '../../../src/stream/lookup/selected.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';
 import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
-import { GlobInputs, SECRET } from './glob-inputs.js';
-import { addRandomTags, scanAll } from './scan-model.js';
+import { addRandomTags, compareDueCopies, scanAll, searched } from './scan-model.js';
 
+const SECRET = 'classified';
 const linesOf = (events: readonly Event[]) => events.map(({ id, tags }) => `${id.counter} ${tags}`);
 
-async function searched(stream: Stream, query: Query, backwards: boolean, limit: number): Promise<Event[]> {
-  const search = stream.search(query, { backwards, limit });
-  const steps: Event[][] = [];
-  for (let [from, to] = [stream.first.index + 1, stream.group.commitIndex]; from <= to; ) {
-    const found = await search.next(from, to);
-    steps.push(finish(selected(found, query, stream.first.firstCounter - 1)));
-    [from, to] = backwards ? [from, found.through - 1] : [found.through + 1, to];
-  }
-  return (backwards ? steps.reverse() : steps).flat();
-}
-
-async function compare(stream: Stream, all: readonly Event[], draws: GlobInputs): Promise<void> {
-  const query = draws.queryOver(all);
-  const title = JSON.stringify([globListsOf(query.namespaces), query.items]);
-  const expected = all.filter((event) => matchesQuery(query, event));
-  const found = await searched(stream, query, draws.random() < 0.5, draws.pick([1, 50, 1000]));
+async function compare(stream: Stream, all: readonly Event[], draws: RandomInputs): Promise<void> {
+  await compareDueCopies(stream, all, draws);
+  const targets = [draws.pick(all), draws.pick(all)];
+  const terms = draws.query(targets);
+  const scope = draws.maybe(draws.globsFor(targets[0].namespace), 0.2);
+  const own = compileQuery(terms);
+  const query = scope ? { ...own, namespaces: narrowed(own.namespaces, compileNamespaces({ globs: scope })) } : own;
+  const title = JSON.stringify({ ...terms, scope });
+  const expected = all.filter(referenceFilter(terms, scope));
+  const found = await searched(stream, query, draws);
   assert.deepEqual(linesOf(found), linesOf(expected), title);
   const rows = await stream.load(query, { through: stream.group.commitIndex });
   if (rows !== undefined) assert.deepEqual(linesOf(eventsInRows(rows.bytes)), linesOf(expected), title);
@@ -61,7 +53,7 @@ async function compare(stream: Stream, all: readonly Event[], draws: GlobInputs)
 
 for (let seed = 1; seed <= scaled(2, 60); seed++)
   test(`globs equal a scan across an upgrade, added tags, erasures and retention, with seed ${seed}`, async () => {
-    const draws = new GlobInputs(seededRandom(seed));
+    const draws = new RandomInputs(seededRandom(seed));
     const { cluster, stream, files } = await filled(deposit, seed % 2 === 0 ? 16_384 : 65_536, 0, 2);
     const erased = new Set<number>();
     const visible = async () =>
@@ -73,7 +65,11 @@ for (let seed = 1; seed <= scaled(2, 60); seed++)
       for (let round = 0; round < 15; round++) await finished(cluster, compare(stream, all, draws));
     };
     const grow = async () => {
-      for (let record = 0; record < 25; record++) await finished(cluster, stream.submit(packBody(draws.events())));
+      for (let record = 0; record < 25; record++) {
+        const events = draws.batch(stream.state.nextCounter);
+        if (draws.chance(0.1)) events.push(draws.event(draws.namespace(`/${SECRET}/#/paid`)));
+        await finished(cluster, stream.submit(packBody(events)));
+      }
       await addRandomTags(cluster, 1, draws);
       await check();
     };
@@ -105,30 +101,3 @@ for (let seed = 1; seed <= scaled(2, 60); seed++)
     await check();
     assert.deepEqual(cluster.node(1).fatal, []);
   });
-
-test('each literal of a matching glob accepts a key of the name, and of its due copy', () => {
-  const draws = new GlobInputs(seededRandom(1));
-  let matched = 0;
-  for (let round = 0; round < 5000; round++) {
-    const name = draws.nameOf(draws.template());
-    const ignoreCase = draws.maybe(true);
-    const glob = draws.globFor(ignoreCase ? name.toUpperCase() : name);
-    const { namespaces } = withDueCopies(compileQuery({ globs: [glob], ignoreCase }));
-    for (const stored of [name, dueNamespace(name)].filter(namespaces.matches)) {
-      const keys = componentKeysOf(stored, '');
-      const finds = (pattern: ComponentPattern) =>
-        pattern.literals.every(
-          (literal) =>
-            keys.some((key) => key.startsWith(literal.prefix) && pattern.mayMatch(key, literal)) &&
-            keys.every((key) => pattern.mayMatch(key)),
-        );
-      for (const globs of globListsOf(namespaces))
-        assert.ok(
-          globs.some((each) => finds(new ComponentPattern(each))),
-          `${glob} ${stored}`,
-        );
-      matched++;
-    }
-  }
-  assert.ok(matched > 5000, `${matched} names matched`);
-});

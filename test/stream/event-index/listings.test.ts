@@ -11,8 +11,10 @@ import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { filled } from './filled-stream.js';
-import { RandomInputs, scanAll } from './scan-model.js';
+import { scanAll } from './scan-model.js';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
   const original = { ...LIMITS };
@@ -52,9 +54,8 @@ for (let seed = 1; seed <= scaled(2, 40); seed++)
       hide(stream, hidden);
       const all = stored.filter(({ id }) => !hidden.includes(id.counter));
       for (let round = 0; round < 12; round++) {
-        const glob = draws.pick(['/**', '/**', '/busy/*', '/*/1', '/*/*/é', '/wide/*7']);
-        const compiled = compileGlob(glob);
-        const matching = all.filter(({ namespace }) => compiled.matches(namespace));
+        const glob = draws.maybe(draws.pick(['**', '/**', '/busy/*']), 0.5) ?? draws.globFor(draws.namespace());
+        const matching = all.filter(referenceFilter({ globs: [glob] }));
         const rows = new Map();
         for (const { namespace, id } of matching) {
           const { count = 0, first = id } = rows.get(namespace) ?? {};

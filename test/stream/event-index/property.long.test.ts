@@ -8,8 +8,9 @@ import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { scaled } from '../../support/scale.js';
 import '../../support/varied-ids.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { allowFormat } from './filled-stream.js';
-import { addRandomTags, compareWithScan, loads, RandomInputs } from './scan-model.js';
+import { addRandomTags, compareWithScan, loads } from './scan-model.js';
 
 const ACTORS = [FIRST_ACTOR, FIRST_ACTOR + 1, FIRST_ACTOR + 2];
 const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);
@@ -139,7 +140,7 @@ for (const format of [2, 3])
       const draws = new RandomInputs(seededRandom(7));
       for (let record = 0; record < 6; record++) {
         const events = Array.from({ length: 12 }, () => ({
-          namespace: draws.namespace().slice(0, 20),
+          namespace: [...draws.namespace()].slice(0, 20).join(''),
           data: Buffer.alloc(50),
         }));
         await Promise.all([cluster.stream(FIRST_ACTOR).submit(packBody(events)), cluster.propagateCommit()]);

@@ -16,8 +16,9 @@ import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
-import { addRandomTags, RandomInputs } from './scan-model.js';
+import { addRandomTags } from './scan-model.js';
 
 const MARKER = 'SECRET';
 const ERASED = 150;

@@ -12,8 +12,9 @@ import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { aggregate, allowFormat, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
-import { addRandomTags, compareWithScan, RandomInputs, scanAll } from './scan-model.js';
+import { addRandomTags, compareWithScan, scanAll } from './scan-model.js';
 
 const TICKS_MS = 3 * LIMITS.indexTickMs;
 const filesOf = (cluster: TestCluster) => cluster.node(1).storage.indexFiles(GROUP);

@@ -9,8 +9,8 @@ import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js'
 import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
 import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/wire/index.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { sealedCommand } from '../sealed-command.js';
-import { RandomInputs } from './scan-model.js';
 
 const data = Buffer.alloc(1);
 

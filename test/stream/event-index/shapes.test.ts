@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { compileGlob, compileQuery, type NewEvent } from '../../../src/event/index.js';
+import { compileQuery, type NewEvent } from '../../../src/event/index.js';
 import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.js';
 import { eventsInRows } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { append, filled } from './filled-stream.js';
-import { RandomInputs } from './scan-model.js';
 
 const IDLE_MS = LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs;
 const PRICES = { globs: ['/products/*/priced'], tags: ['product:0'] };
@@ -41,17 +42,15 @@ test('a run that was partly written without shapes skips nothing', async (contex
 
 test('shapes never rule out a glob that matches', () => {
   const draws = new RandomInputs(seededRandom(1));
-  const pathOf = (parts: string[]) =>
-    Array.from({ length: 1 + draws.below(4) }, () => draws.pick(parts)).join('/') || 'a';
   let excluded = 0;
   for (let round = 0; round < 5000; round++) {
-    const glob = pathOf(['', '', 'a', 'b', '*', '**', '**', '?', 'a*', '[a/b]']);
-    const names = [0, 1].map(() => pathOf(['', 'a', 'a', 'b', 'ab']));
+    const names = [draws.namespace(), draws.namespace()];
+    const glob = draws.globFor(draws.pick([...names, draws.namespace(), draws.namespace()]));
     const shapes = new Shapes();
     for (const name of names) shapes.add('type', name);
     if (shapes.mayMatch('type', [shapeOfGlob(glob)])) continue;
     excluded++;
-    assert.deepEqual(names.filter(compileGlob(glob).matches), [], glob);
+    assert.deepEqual(names.map((namespace) => ({ namespace })).filter(referenceFilter({ globs: [glob] })), [], glob);
   }
   assert.ok(excluded > 1000, `${excluded} globs were excluded`);
 });

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../../src/base/index.js';
-import { compileNamespaces } from '../../../src/event/index.js';
+import { compileNamespaces, type Event } from '../../../src/event/index.js';
 import { planRead, type ReadPart, type ReadRequest } from '../../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../../src/service/read/read-resources.js';
 import { ReadSession } from '../../../src/service/read/read-session.js';
@@ -27,6 +27,8 @@ export class Receiver {
   stalled: Promise<void> | undefined;
   resume = (): void => undefined;
   leave = (): void => undefined;
+  /** Whether a consumer parks an event instead of acknowledging it. */
+  parks = (_event: Event): boolean => false;
   /** Called while a tail sends an event. */
   onEvent = (): void => undefined;
 
@@ -84,7 +86,12 @@ export async function member(stream: Stream, name: string, filter: object, holds
       for (const { event } of deliveries) receiver.counters.push(event.id.counter);
       const acknowledge = async (): Promise<void> => {
         handle.grant(deliveries.length);
-        await handle.settle({ acknowledged: deliveries.map(({ id }) => id), refused: [], extended: [] });
+        const parked = deliveries.filter(({ event }) => receiver.parks(event));
+        await handle.settle({
+          acknowledged: deliveries.filter((each) => !parked.includes(each)).map(({ id }) => id),
+          refused: parked.map(({ id }) => ({ id, parkedFor: 'invalid' })),
+          extended: [],
+        });
       };
       if (!holds) void Promise.resolve(receiver.stalled).then(acknowledge);
       return receiver.stalled;

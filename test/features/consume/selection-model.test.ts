@@ -1,0 +1,111 @@
+/** Every kind of reader gets the events that the reference filter selects, through the client. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { seededRandom } from '../../../src/base/index.js';
+import type { Event, FilterOptions, FlotillaClient } from '../../../src/client/index.js';
+import type { NewEvent, QueryItem } from '../../../src/event/index.js';
+import type { FilterTerms } from '../../../src/wire/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { startTestCluster } from '../../support/in-memory.js';
+import { scaled } from '../../support/scale.js';
+import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { referenceFilter } from '../../support/selection/reference-filter.js';
+import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
+
+const FILTERS = 12;
+const DELAY_MAX_MS = 60_000;
+
+function itemOf({ globs, subtrees, templates, types, tags }: QueryItem) {
+  return { glob: globs?.length ? globs : undefined, subtree: subtrees, templates, types, tags };
+}
+
+function optionsOf(terms: FilterTerms): FilterOptions {
+  const { anyOf, exclude, where, ignoreCase } = terms;
+  // An erasure refuses undefined options.
+  return JSON.parse(JSON.stringify({ ...itemOf(terms), anyOf: anyOf?.map(itemOf), exclude, where, ignoreCase }));
+}
+
+/** Starts a worker and a projection, and creates a consumer group without a consumer. */
+async function follow(client: FlotillaClient, name: string, terms: FilterTerms, signal: AbortSignal) {
+  const options = optionsOf(terms);
+  const group = client.group(name, options);
+  const idle = client.group(`${name}-idle`, options);
+  const projection = client.projection(name, options);
+  await Promise.all([group.create(), idle.create()]);
+  const jobs: Event[] = [];
+  const projected: Event[] = [];
+  const running = Promise.allSettled([
+    group.run(({ event }) => void jobs.push(event), { signal, concurrency: 100 }),
+    projection.run((events) => void projected.push(...events), { signal }),
+  ]);
+  await until('the worker has joined', async () => (await group.info()).members.length === 1);
+  return { terms, group, idle, projection, jobs, projected, running };
+}
+
+/** An event is identified by its number, which is in its metadata. */
+const numbersOf = (events: readonly Event[]): number[] => events.map(({ metadata }) => Number(metadata.get('number')));
+
+for (let seed = 1; seed <= scaled(2, 100); seed++)
+  test(`each kind of reader, and an erasure, selects what the reference does (seed ${seed})`, async (context) => {
+    captureWarnings(context);
+    const draws = new RandomInputs(seededRandom(seed));
+    await using cluster = await startTestCluster();
+    const { client } = cluster;
+    const events: NewEvent[] = Array.from({ length: 300 }, () => draws.job(DELAY_MAX_MS));
+    const selectedBy = (terms: FilterTerms): number[] => {
+      const selects = referenceFilter(terms);
+      return [...events.keys()].filter((number) => selects(events[number]));
+    };
+    // Wide filters test little and cost the most.
+    const newTerms = (): FilterTerms => {
+      const terms = draws.filter(events);
+      return selectedBy(terms).length <= 40 && !JSON.stringify(terms).includes('/$') ? terms : newTerms();
+    };
+    const stop = new AbortController();
+    context.after(() => stop.abort());
+    const followers = [];
+    for (let at = 0; at < FILTERS; at++) followers.push(await follow(client, `f${at}`, newTerms(), stop.signal));
+
+    const inputs = events.map((event, number) => ({
+      ...event,
+      parentId: undefined,
+      metadata: { ...Object.fromEntries(event.metadata ?? []), number: `${number}` },
+    }));
+    while (inputs.length > 0) await client.append(inputs.splice(0, 1 + draws.below(20)));
+    await cluster.advanceTime(DELAY_MAX_MS);
+    await until('all events are due', async () => (await toArray(client.scheduled())).length === 0);
+
+    for (const { terms, group, idle, projection, jobs, projected } of followers) {
+      await until('the worker has caught up', async () => (await group.info()).lag === 0);
+      await until('the backlog is counted', async () => (await idle.info()).backlogComplete);
+      await projection.waitFor();
+      const expected = selectedBy(terms);
+      const found = {
+        jobs: numbersOf(jobs).sort((left, right) => left - right),
+        backlog: (await idle.info()).backlog,
+        projected: numbersOf(projected),
+        read: numbersOf(await toArray(client.read(optionsOf(terms)))),
+      };
+      const wanted = { jobs: expected, backlog: expected.length, projected: expected, read: expected };
+      assert.deepEqual(found, wanted, JSON.stringify(terms));
+    }
+    stop.abort();
+    const ends = await Promise.all(followers.map(({ running }) => running));
+    assert.deepEqual(
+      ends.flat().filter(({ status }) => status === 'rejected'),
+      [],
+    );
+
+    const erased = new Set<number>();
+    for (const { terms } of followers) {
+      await client.erase(optionsOf(terms));
+      for (const number of selectedBy(terms)) erased.add(number);
+    }
+    const left = await toArray(client.read({ glob: ['/**/*', '/$*', '/$*/**', '/$*/**/.*', '/$*/**/.*/**'] }));
+    const kept = [...events.keys()].filter((number) => !erased.has(number));
+    assert.deepEqual(
+      [...new Set(numbersOf(left))].sort((left, right) => left - right),
+      kept,
+    );
+  });
