@@ -18,7 +18,7 @@ const FLAGS: LabelSyntax = {
   tag: (name) => shellCommand`--tag ${`${name}:VALUE`}`,
 };
 
-/** The node is too old to record definitions, to know the call, or to skip it for a caller that may not read. */
+/** The caller may not read, or the node is too old to record definitions or to know the call. */
 const NOTHING_TO_CHECK: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UPGRADE_NEEDED', 'FOREIGN_NODE']);
 
 /** The node compares the events while it appends them, so the warnings need no request. */
@@ -48,7 +48,7 @@ export function localLabelCheck(
 async function definitionsOf(client: FlotillaClient): Promise<readonly DefinedLabels[]> {
   const signal = AbortSignal.timeout(LIMITS.definitionsWaitMs);
   try {
-    return await client.freeDefinitions({ signal });
+    return await client.definitionsToCheck({ signal });
   } catch (error) {
     if (error instanceof FlotillaError && NOTHING_TO_CHECK.has(error.code)) return [];
     const cause = signal.aborted ? 'no response in time' : messageOf(error);

@@ -129,8 +129,6 @@ class CommandJob implements ImportJob {
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
     if (this.dryRun) this.checkLabels = localLabelCheck(client, MAP_FLAGS);
     else warnOfMissingLabels(client, MAP_FLAGS);
-    // These two report the receivers as their result. Otherwise the list only serves a warning.
-    client.advice.listsOnlyIfFree = !(this.dryRun || json);
     return this.report(
       name === undefined ? new UnnamedImport(client, this) : new NamedImport(client, this, name, checksum),
     );
@@ -158,8 +156,7 @@ class CommandJob implements ImportJob {
     for (const { kind, name } of receivers)
       warn(
         kind === 'hidden'
-          ? 'the stream has consumer groups or webhooks that this account may not list, or only under a rate limit; ' +
-              'they may receive the events'
+          ? 'the stream has consumer groups or webhooks that this account may not list; they may receive the events'
           : `${kind === 'group' ? 'consumer group' : kind} "${name}" ${verb} receive the imported events; ` +
               'to avoid that, add --map metadata.imported=true and make its handler skip such events, ' +
               'or, if it has no other work, create it after the import with --start end',

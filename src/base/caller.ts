@@ -86,8 +86,8 @@ export interface CallMeter {
   events(count: number): void;
   /** Returns a meter for another call by the same caller. */
   again(): CallMeter;
-  /** The limits that count an action. */
-  limitsOf?(action: Action): RateLimit[];
+  /** The limits that `events` charges. */
+  appendLimits?(): RateLimit[];
 }
 
 /** An authenticated principal and its permissions, created by the transport that received the call. */

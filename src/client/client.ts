@@ -1,5 +1,4 @@
 import { setMaxListeners } from 'node:events';
-import type { DefinedLabels } from '../event/index.js';
 import { proto } from '../wire/index.js';
 import { Access } from './admin/access.js';
 import { addTags, type TagAddition } from './admin/added-tags.js';
@@ -15,7 +14,7 @@ import {
   exportErasures,
 } from './admin/erasure.js';
 import { listPage, type PageOptions } from './admin/list-page.js';
-import { definitionsOf, listDefinitions, type RecordedDefinition } from './admin/recorded-definitions.js';
+import { definitionsOf, type RecordedDefinition } from './admin/recorded-definitions.js';
 import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './admin/recurring.js';
 import {
   cancelScheduled,
@@ -44,7 +43,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './consumers/consumer-group.js';
 import { type GroupInfo, infoOf } from './consumers/group-info.js';
 import type { GroupOptions } from './consumers/group-options.js';
-import { deleteImport, importsOf, listImports } from './imports/import-calls.js';
+import { deleteImport, fetchOutlook, importsOf } from './imports/import-calls.js';
 import type {
   ImportInfo,
   ImportOptions,
@@ -268,14 +267,13 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** @internal For an import without a name. */
   async receivers(options: CallOptions = {}): Promise<Receivers> {
     const signal = signalOf(options);
-    // Only the count tells a list that was skipped from an empty one.
-    const counted = this.advice.listsOnlyIfFree ? await listImports(this.context, '', signal) : undefined;
-    return await Receivers.list(this.context, { signal }, counted?.receiverCount);
+    return await Receivers.list(this.context, { signal }, await fetchOutlook(this.context, signal));
   }
 
-  /** @internal For a dry run. Empty if the caller may not read, or a rate limit would count the call. */
-  async freeDefinitions(options: CallOptions = {}): Promise<readonly DefinedLabels[]> {
-    return await listDefinitions(this.context, signalOf(options), true);
+  /** @internal For a dry run. It makes no request for them if there are none, or the caller may not read. */
+  async definitionsToCheck(options: CallOptions = {}): Promise<RecordedDefinition[]> {
+    const listed = await fetchOutlook(this.context, signalOf(options));
+    return listed?.outlook?.hasDefinitions === false ? [] : await this.definitions(options);
   }
 
   /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */
@@ -381,7 +379,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Lists the stream's consumer groups by name. */
   async groups(options: PageOptions = {}): Promise<GroupInfo[]> {
     return await listPage(options, async (page, callOptions) => {
-      const request = { stream: this.context.stream, onlyIfFree: false, ...page };
+      const request = { stream: this.context.stream, ...page };
       const { groups } = await callWithRetry(this.context, GROUP, 'listGroups', request, callOptions);
       return groups.map((group) => infoOf({ group }));
     });

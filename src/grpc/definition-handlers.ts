@@ -1,16 +1,11 @@
-import { OPERATIONS } from '../operations/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { Service } from '../service/index.js';
-import { isFree } from '../service/index.js';
 import { eventToProto, type proto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/definition_service.proto. */
 export function definitionHandlers({ definitions }: Service): Handlers<typeof proto.DefinitionServiceDefinition> {
   return {
-    listDefinitions: async ({ onlyIfFree, ...request }, { caller }) => {
-      if (onlyIfFree && !isFree(caller, OPERATIONS.listDefinitions, request.stream)) return { definitions: [] };
-      return { definitions: await definitions.list(caller, request) };
-    },
+    listDefinitions: async (request, { caller }) => ({ definitions: await definitions.list(caller, request) }),
     recordDefinitions: (request, { caller }) => definitions.record(caller, request).then(() => ({})),
     sampleTags: async (request, { caller, signal }) => {
       const found = await definitions.sampleTags(caller, request, signal);

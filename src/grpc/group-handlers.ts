@@ -2,7 +2,6 @@ import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, JOB_REASONS, mapSet
 import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import type { GroupSettings } from '../machine/stream/index.js';
-import { OPERATIONS } from '../operations/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
 import type {
   GroupInfo,
@@ -12,7 +11,7 @@ import type {
   MemberRequest,
   NewGroupSettings,
 } from '../service/index.js';
-import { backlogOf, isFree } from '../service/index.js';
+import { backlogOf } from '../service/index.js';
 import type { Job } from '../stream/index.js';
 import {
   eventToProto,
@@ -42,8 +41,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
       return { group: groupToProto(info), missedEvent };
     },
     getGroup: async (request, { caller }) => ({ group: groupToProto(await groups.show(caller, request)) }),
-    listGroups: async ({ onlyIfFree, ...request }, { caller }) => {
-      if (onlyIfFree && !isFree(caller, OPERATIONS.listGroups, request.stream)) return { groups: [], next: '' };
+    listGroups: async (request, { caller }) => {
       const { items, next } = pageOf(await groups.list(caller, request), request);
       return { groups: items.map(groupToProto), next };
     },

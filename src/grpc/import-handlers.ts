@@ -6,9 +6,13 @@ import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 /** Implements proto/flotilla/v1/import_service.proto. */
 export function importHandlers({ imports }: Service): Handlers<typeof proto.ImportServiceDefinition> {
   return {
-    listImports: async (request, { caller, signal }) => {
-      const listed = await imports.list(caller, request, signal);
-      return { ...listed, imports: listed.imports.map((each) => ({ previousCursor: '', ...each })) };
+    listImports: async ({ withOutlook, ...request }, { caller, signal }) => {
+      const listed = await imports.list(caller, withOutlook ? { withOutlook, ...request } : request, signal);
+      return {
+        outlook: undefined,
+        ...listed,
+        imports: listed.imports.map((each) => ({ previousCursor: '', ...each })),
+      };
     },
     appendToImport: async (request: proto.AppendToImportRequest & Pick<BatchRequest, 'taken'>, { caller }) => {
       const { events, packed, taken, previousCursor, checkLabels, ...step } = request;

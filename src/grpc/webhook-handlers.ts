@@ -1,9 +1,7 @@
 import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
-import { OPERATIONS } from '../operations/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import { isFree } from '../service/index.js';
 import { filterToProto, orderRulesFromProto, orderRulesToProto, proto } from '../wire/index.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
@@ -19,8 +17,7 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
         }),
       ),
     getWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.show(caller, request)) }),
-    listWebhooks: async ({ onlyIfFree, ...request }, { caller }) => {
-      if (onlyIfFree && !isFree(caller, OPERATIONS.listWebhooks, request.stream)) return { webhooks: [], next: '' };
+    listWebhooks: async (request, { caller }) => {
       const { items, next } = pageOf(await webhooks.list(caller, request), request);
       return { webhooks: items.map(webhookToProto), next };
     },

@@ -1,24 +1,6 @@
 /** Configures, starts and stops a node, either as a server or embedded in an application. */
 
 export type {
-  /** @deprecated Use the client of `open()`. */
-  Caller,
-  /** @deprecated Use the client of `open()`. */
-  NewBatch,
-  /** @deprecated Use the client of `open()`. */
-  ReadPart,
-  /** @deprecated Use the client of `open()`. */
-  ReadRequest,
-  /** @deprecated Use the client of `open()`. */
-  Receipt,
-  /** @deprecated Use the client of `open()`. */
-  Service,
-} from './compat/service/index.js';
-export {
-  /** @deprecated Use the client of `open()`. */
-  unrestricted,
-} from './compat/service/index.js';
-export type {
   /** @deprecated Use `open()` and its options. */
   Logging,
   /** @deprecated Use `open()` and its options. */
@@ -65,6 +47,24 @@ export type {
   /** @deprecated Use `open()` and its options. */
   ServerConfig,
 } from './compat/server-config.js';
+export type {
+  /** @deprecated Use the client of `open()`. */
+  Caller,
+  /** @deprecated Use the client of `open()`. */
+  NewBatch,
+  /** @deprecated Use the client of `open()`. */
+  ReadPart,
+  /** @deprecated Use the client of `open()`. */
+  ReadRequest,
+  /** @deprecated Use the client of `open()`. */
+  Receipt,
+  /** @deprecated Use the client of `open()`. */
+  Service,
+} from './compat/service/index.js';
+export {
+  /** @deprecated Use the client of `open()`. */
+  unrestricted,
+} from './compat/service/index.js';
 export {
   /** @deprecated Use `open()`. */
   type RunningNode,

@@ -5,7 +5,7 @@ export type { AggregateUseCases } from './aggregates/aggregates.js';
 export type { AccessUseCases } from './auth/access.js';
 export { accountExists } from './auth/account-ref.js';
 export { authenticate } from './auth/authenticate.js';
-export { authorize, isFree, requireAnyPermission } from './auth/authorize.js';
+export { authorize, requireAnyPermission } from './auth/authorize.js';
 export { RateLimits } from './auth/rate-limits.js';
 export type { Revocation } from './auth/revocation.js';
 export type { TokenUseCases } from './auth/tokens.js';

@@ -63,7 +63,7 @@ const INVALID: Readonly<Record<Call, InvalidCases>> = {
   deleteImport: [[[''], 'name: ']],
   importedRanges: [],
   receivers: [],
-  freeDefinitions: [],
+  definitionsToCheck: [],
   discardSnapshots: [],
   definitions: [],
   findReceipt: [
@@ -248,7 +248,7 @@ const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   deleteImport: ['old'],
   importedRanges: ['old'],
   receivers: [],
-  freeDefinitions: [],
+  definitionsToCheck: [],
   erase: [{ glob: '/a' }],
   erasures: [],
   exportErasures: [],

@@ -93,7 +93,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   OrderRule: { stored: 'namespace tag' },
   GroupStart: { position: 'after_id end since_ms incarnation' },
   GetGroupRequest: { target: 'stream name' },
-  ListGroupsRequest: { target: 'stream', narrows: 'limit after only_if_free' },
+  ListGroupsRequest: { target: 'stream', narrows: 'limit after' },
   SetGroupRequest: { target: 'stream name', checked: 'settings' },
   ResetGroupRequest: { target: 'stream name', stored: 'start' },
   PauseGroupRequest: { target: 'stream name' },
@@ -159,7 +159,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   DiscardSnapshotsRequest: { target: 'stream' },
 
   // Definitions
-  ListImportsRequest: { target: 'stream', checked: 'name' },
+  ListImportsRequest: { target: 'stream', checked: 'name with_outlook' },
   AppendToImportRequest: {
     target: 'stream',
     checked: 'name events packed check_labels',
@@ -169,7 +169,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   },
   ListImportRangesRequest: { target: 'stream', checked: 'name', narrows: 'from_index' },
   DeleteImportRequest: { target: 'stream', unrestricted: 'name' },
-  ListDefinitionsRequest: { target: 'stream', narrows: 'only_if_free' },
+  ListDefinitionsRequest: { target: 'stream' },
   SampleTagsRequest: { target: 'stream', position: 'incarnation', checked: 'queries' },
   TagQuery: { checked: 'glob', narrows: 'tag_name after' },
   RecordDefinitionsRequest: { target: 'stream', unrestricted: 'incarnation definitions' },
@@ -193,7 +193,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   WebhookHeaders: { unrestricted: 'values' },
   'WebhookHeaders.ValuesEntry': { unrestricted: 'key value' },
   GetWebhookRequest: { target: 'stream', unrestricted: 'name' },
-  ListWebhooksRequest: { target: 'stream', narrows: 'limit after only_if_free' },
+  ListWebhooksRequest: { target: 'stream', narrows: 'limit after' },
   SetWebhookRequest: { target: 'stream', unrestricted: 'name settings' },
   PauseWebhookRequest: { target: 'stream', unrestricted: 'name' },
   ResumeWebhookRequest: { target: 'stream', unrestricted: 'name' },

@@ -30,7 +30,7 @@ export interface RecordedDefinition {
 }
 
 export async function definitionsOf(context: ClientContext, options: CallOptions): Promise<RecordedDefinition[]> {
-  const definitions = await listDefinitions(context, signalOf(options));
+  const definitions = await list(context, signalOf(options));
   return definitions.map(({ template, version, compatibleSince, type, orderBy, tags }) => ({
     template,
     version,
@@ -47,7 +47,7 @@ export async function definitionsByGlob(
   signal?: AbortSignal,
 ): Promise<ReadonlyMap<string, proto.Definition>> {
   try {
-    return new Map((await listDefinitions(context, signal)).map((each) => [globOfTemplate(each.template), each]));
+    return new Map((await list(context, signal)).map((each) => [globOfTemplate(each.template), each]));
   } catch (error) {
     const failure = toFlotillaError(error);
     if (failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure)) return new Map();
@@ -55,13 +55,8 @@ export async function definitionsByGlob(
   }
 }
 
-/** @internal */
-export async function listDefinitions(
-  context: ClientContext,
-  signal: AbortSignal | undefined,
-  onlyIfFree = false,
-): Promise<proto.Definition[]> {
-  const request = { stream: context.stream, onlyIfFree };
+async function list(context: ClientContext, signal: AbortSignal | undefined): Promise<proto.Definition[]> {
+  const request = { stream: context.stream };
   const response = await callWithRetry(context, proto.DefinitionServiceDefinition, 'listDefinitions', request, {
     signal,
   });

@@ -243,7 +243,7 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
       context,
       WEBHOOK,
       'listWebhooks',
-      { stream: context.stream, onlyIfFree: false, ...page },
+      { stream: context.stream, ...page },
       callOptions,
     );
     return webhooks.map((webhook) => infoOf({ webhook }));

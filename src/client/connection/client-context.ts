@@ -44,8 +44,6 @@ export interface ClientContext {
 export interface Advice {
   /** If set, nodes compare appended events with their recorded definitions. */
   onMissingLabels?: (missing: MissingLabels) => void;
-  /** Whether an import lists its receivers only if that costs the caller nothing. */
-  listsOnlyIfFree?: boolean;
 }
 
 /** @internal */

@@ -1,4 +1,5 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -24,8 +25,24 @@ export function listImports(
   context: ClientContext,
   name: string,
   signal: AbortSignal | undefined,
+  withOutlook = false,
 ): Promise<proto.ListImportsResponse> {
-  return callWithRetry(context, IMPORT, 'listImports', { stream: context.stream, name }, { signal });
+  return callWithRetry(context, IMPORT, 'listImports', { stream: context.stream, name, withOutlook }, { signal });
+}
+
+/** For an import without a name. Returns undefined if the node is too old, or the caller may not append. */
+export async function fetchOutlook(
+  context: ClientContext,
+  signal: AbortSignal | undefined,
+): Promise<proto.ListImportsResponse | undefined> {
+  try {
+    return await listImports(context, '', signal, true);
+  } catch (error) {
+    const failure = toFlotillaError(error);
+    if (failure.code === 'PERMISSION_DENIED' || failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure))
+      return undefined;
+    throw error;
+  }
 }
 
 export async function deleteImport(context: ClientContext, name: string, options: CallOptions): Promise<void> {

@@ -63,12 +63,13 @@ export class ImportWriter<Cursor> {
   async load(): Promise<void> {
     const { context, name } = this;
     const { signal } = this.options;
-    const { imports, incarnation, receiverCount } = await listImports(context, name, signal);
+    const listed = await listImports(context, name, signal, this.receivers === undefined);
+    const { imports, incarnation } = listed;
     if (this.position !== undefined && imports.length === 0)
       throw new FlotillaError('NOT_FOUND', `import "${name}" was deleted during this run; a new run would start over`);
     [this.position] = imports;
     this.incarnation ||= incarnation;
-    this.receivers ??= await Receivers.list(context, { signal }, receiverCount);
+    this.receivers ??= await Receivers.list(context, { signal }, listed);
   }
 
   /** Catches the two usual mistakes in a source: `>=` instead of `>`, and ignoring the cursor. */

@@ -22,27 +22,14 @@ export class Receivers {
     this.candidates = new Set(candidates);
   }
 
-  /** `count` is the number that the stream has, if known. It reveals those that the caller may not list. */
-  static async list(context: ClientContext, call: CallOptions, count?: number): Promise<Receivers> {
-    if (count === 0) return new Receivers([]);
-    const request = {
-      stream: context.stream,
-      limit: 0,
-      after: '',
-      onlyIfFree: context.advice?.listsOnlyIfFree === true,
-    };
-    const [listedGroups, listedWebhooks] = await Promise.all([
-      callWithRetry(context, proto.GroupServiceDefinition, 'listGroups', request, call).catch(unlessDenied),
-      callWithRetry(context, proto.WebhookServiceDefinition, 'listWebhooks', request, call).catch(unlessDenied),
-    ]);
-    const webhooks = listedWebhooks?.webhooks ?? [];
-    // Each webhook is also listed as a consumer group.
-    const groups = listedGroups?.groups.filter(({ name }) => !webhooks.some((each) => each.name === name)) ?? [];
-    const candidates = [
-      ...groups.map(({ name, settings }) => candidate('group', name, settings?.filter)),
-      ...webhooks.map(({ name, settings }) => candidate('webhook', name, settings?.filter)),
-    ];
-    if (candidates.length < (count ?? 0)) candidates.push(candidate('hidden', '', undefined));
+  /** `listed` counts all receivers, and so reveals those that the caller may not list. */
+  static async list(context: ClientContext, call: CallOptions, listed?: proto.ListImportsResponse): Promise<Receivers> {
+    if (listed?.receiverCount === 0) return new Receivers([]);
+    const receivers = listed?.outlook?.receivers ?? (await listEach(context, call));
+    const candidates = receivers
+      .toSorted((left, right) => Number(left.isWebhook) - Number(right.isWebhook))
+      .map(({ isWebhook, name, filter }) => candidate(isWebhook ? 'webhook' : 'group', name, filter));
+    if (candidates.length < (listed?.receiverCount ?? 0)) candidates.push(candidate('hidden', '', undefined));
     return new Receivers(candidates);
   }
 
@@ -53,6 +40,22 @@ export class Receivers {
     for (const each of found) this.candidates.delete(each);
     return found.map(({ kind, name }) => ({ kind, name }));
   }
+}
+
+/** For nodes before 0.7.0, and for a dry run whose caller may not append. */
+async function listEach(context: ClientContext, call: CallOptions): Promise<proto.ImportReceiver[]> {
+  const request = { stream: context.stream, limit: 0, after: '' };
+  const [listedGroups, listedWebhooks] = await Promise.all([
+    callWithRetry(context, proto.GroupServiceDefinition, 'listGroups', request, call).catch(unlessDenied),
+    callWithRetry(context, proto.WebhookServiceDefinition, 'listWebhooks', request, call).catch(unlessDenied),
+  ]);
+  const webhooks = listedWebhooks?.webhooks ?? [];
+  // Each webhook is also listed as a consumer group.
+  const groups = listedGroups?.groups.filter(({ name }) => !webhooks.some((each) => each.name === name)) ?? [];
+  return [
+    ...groups.map(({ name, settings }) => ({ name, isWebhook: false, filter: settings?.filter })),
+    ...webhooks.map(({ name, settings }) => ({ name, isWebhook: true, filter: settings?.filter })),
+  ];
 }
 
 function candidate(kind: Candidate['kind'], name: string, filter: proto.Filter | undefined): Candidate {

@@ -1,10 +1,10 @@
-import type { Service } from './service/index.js';
 import type { Logging, Metrics } from '../../telemetry/index.js';
 import type { VersionRange } from '../../wire/index.js';
 import * as supervisor from '../node-supervisor.js';
 import { createFurtherGroups } from './further-groups.js';
 import { ReplicaHost } from './replicas.js';
 import { type ServerConfig, withDefaults } from './server-config.js';
+import type { Service } from './service/index.js';
 
 type ReleasedMember = 'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams';
 

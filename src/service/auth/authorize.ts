@@ -48,15 +48,6 @@ export function authorizeCall(caller: Caller, operation: Operation, request: obj
   return void authorize(caller, permission, names.stream, group);
 }
 
-/** Whether a call on a stream would be permitted, and no rate limit would count it. */
-export function isFree(caller: Caller, operation: Operation, stream: string): boolean {
-  const action = actionOf(operation);
-  if (caller.meter?.limitsOf?.(action).length) return false;
-  const group = operation.group === 'any' ? ANY_GROUP : undefined;
-  if (!isPermitted(caller, action, stream, group)) return false;
-  return operation.scoped === true || namespacesFor(uncounted(caller), action, stream, group) === undefined;
-}
-
 /** Returns the operation's action, which a handler uses to authorize access to further resources. */
 export function actionOf({ permission }: Operation): Action {
   assert(permission !== 'any' && permission !== 'peer', 'the operation requires an action');

@@ -41,7 +41,7 @@ export class RateLimits {
         counted.add(action);
       },
       events: (count) => this.count(caller, 'append', count),
-      limitsOf: (action) => this.limitsOf(caller, action).map(({ limit }) => limit),
+      appendLimits: () => this.limitsOf(caller, 'append').map(({ limit }) => limit),
       again: () => this.meterOf(caller),
     };
   }

@@ -2,6 +2,7 @@ import {
   type Caller,
   counter,
   FlotillaError,
+  ignoreFailure,
   invalidArgument,
   LIMITS,
   UNKNOWN_VERSION,
@@ -239,8 +240,10 @@ export class AppendAdmission {
     const receipt = this.receiptFor(stream, body, place, isCommand && this.storesKeys);
     const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
     if (check === undefined) return { body, receipt };
+    // The check runs beside the commit. It only serves a warning, so its failure must not fail a stored batch.
+    const checked = missingLabelsIn(body, check, stream).catch(ignoreFailure);
     const withLabels = async (stored: Receipt): Promise<Receipt> => ({
-      missingLabels: await missingLabelsIn(body, check, stream),
+      missingLabels: (await checked) ?? [],
       ...stored,
     });
     return { body, receipt: receipt.then(withLabels) };

@@ -124,11 +124,7 @@ function metered<Request, Response>(call: Call<Request, Response>): Call<Request
 
 function withCallerFacts<Request, Response>(call: Call<Request & CallerFacts, Response>): Call<Request, Response> {
   return (caller, request, signal) =>
-    call(
-      caller,
-      { ...request, isDelegated: caller.isDelegated, appendLimits: caller.meter?.limitsOf?.('append') },
-      signal,
-    );
+    call(caller, { ...request, isDelegated: caller.isDelegated, appendLimits: caller.meter?.appendLimits?.() }, signal);
 }
 
 async function setSchedule(

@@ -22,6 +22,7 @@ import {
 } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
+import { outlookOf } from './import-outlook.js';
 import { requireIncarnation } from './streams.js';
 
 /** Nodes omit an empty `previousCursor`, like those of 0.4.0, which do not know it. */
@@ -29,14 +30,18 @@ type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCur
 
 type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'checkLabels'>> &
   Pick<NewBatch, 'checksLabels'>;
-type ImportList = Omit<proto.ListImportsResponse, 'imports'> & { imports: Relayed<proto.NamedImport>[] };
+type ListRequest = Omit<proto.ListImportsRequest, 'withOutlook'> & { readonly withOutlook?: true };
+type ImportList = Omit<proto.ListImportsResponse, 'imports' | 'outlook'> & {
+  imports: Relayed<proto.NamedImport>[];
+  outlook?: proto.ImportOutlook;
+};
 
 /** The receiving node has validated the body. */
 type CheckedRequest = StepRequest & { readonly body: PackedBody | undefined };
 
 /** Appends the batches of named imports, and manages their cursors. */
 export class ImportUseCases {
-  readonly list: Call<proto.ListImportsRequest, ImportList>;
+  readonly list: Call<ListRequest, ImportList>;
   /** Without content, only the cursor changes, and there is no receipt. */
   readonly append: Call<StepRequest & { readonly content: BatchContent | undefined }, Receipt | undefined>;
   readonly ranges: Call<proto.ListImportRangesRequest, proto.ListImportRangesResponse>;
@@ -110,14 +115,15 @@ function requireImport(context: StreamContext, name: string): NamedImport {
   throw new FlotillaError('NOT_FOUND', `name: the stream has no import "${name}"${limit}`);
 }
 
-function list(context: StreamContext, request: proto.ListImportsRequest): ImportList {
+function list(context: StreamContext, request: ListRequest): ImportList {
   const { group, state } = context.stream;
   const selected = request.name === '' ? visibleImports(context) : [importToContinue(context, request.name) ?? []];
   const imports = selected
     .flat()
     .sort((left, right) => (left.name < right.name ? -1 : 1))
     .map(({ scope, firstIndex, last, ...listed }) => listed);
-  return { imports, incarnation: group.incarnation, receiverCount: state.groups.all().length };
+  const listed = { imports, incarnation: group.incarnation, receiverCount: state.groups.all().length };
+  return request.withOutlook ? { outlook: outlookOf(context), ...listed } : listed;
 }
 
 async function append(

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { z } from 'zod';
 import { ACTIONS } from '../../../src/base/index.js';
-import { defineEvents } from '../../../src/client/index.js';
+import { defineEvents, type Grant } from '../../../src/client/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -24,7 +24,7 @@ await shop.group('mailer').create();
 
 const LINE = `${JSON.stringify({ namespace: '/paid/1', data: 'a' })}\n`;
 const VERSION = /flotilla-version=2/;
-const RECEIVERS = /consumer groups or webhooks that this account may not list/;
+const RECEIVERS = /consumer group "mailer" will receive/;
 
 /** NAME is unique for each run. The patterns match the warnings of a caller that may read. */
 const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
@@ -36,6 +36,8 @@ const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
   ['produce --ndjson', VERSION],
   ['import -', VERSION, RECEIVERS],
   ['import - --name NAME', VERSION, RECEIVERS],
+  ['import - --json', VERSION, RECEIVERS],
+  ['import - --json --name NAME-json', VERSION, RECEIVERS],
   ['recurring set NAME --every 1d -n /paid/1', VERSION],
   ['recurring trigger NAME'],
 ];
@@ -92,15 +94,45 @@ test('a key with rate limits gets its warnings, and spends no allowance but that
   assert.deepEqual(await refusalsOf('limited', secret), []);
 });
 
-test('an import names the receivers to a key that may list them without a rate limit', async () => {
-  const { secret } = await admin.access.createKey('operator', [{ actions: ['append', 'read'] }]);
-  for (const line of ['import -', 'import - --name NAME'])
-    assert.match(await run(line, 'operator', secret), /consumer group "mailer" will receive/);
-  assert.deepEqual(await refusalsOf('operator', secret), []);
+test('an import names only the receivers that its key may list', async () => {
+  const webhook = shop.webhook('hook');
+  await webhook.create({ url: 'https://127.0.0.1:1/', glob: '/paid/1', start: 'end' });
+  const receiversFor = async (name: string, ...grants: Grant[]): Promise<string[]> => {
+    const { secret } = await admin.access.createKey(name, [{ actions: ['append'] }, ...grants]);
+    const client = cluster.client({ ca, apiKey: secret, stream: 'shop' });
+    const { receivers } = await client.import(name, () => [{ cursor: 1, event: { namespace: '/paid/1' } }], {
+      dryRun: true,
+    });
+    assert.deepEqual(await refusalsOf(name, secret), []);
+    return receivers.map(({ kind, name }) => `${kind} ${name}`.trim());
+  };
+  assert.deepEqual(await receiversFor('blind'), ['hidden']);
+  assert.deepEqual(await receiversFor('scoped', { actions: ['read'], namespaces: ['/other/**'] }), ['hidden']);
+  assert.deepEqual(await receiversFor('grouped', { actions: ['read'], groups: ['mailer'] }), [
+    'group mailer',
+    'hidden',
+  ]);
+  assert.deepEqual(await receiversFor('manager', { actions: ['manage'] }), ['webhook hook', 'hidden']);
+  assert.deepEqual(await receiversFor('operator', { actions: ['read', 'manage'] }), ['group mailer', 'webhook hook']);
+  await webhook.delete();
 });
 
-test('a dry run spends one read, on the receivers that it reports', async () => {
-  const { secret } = await admin.access.createKey('trial', [{ actions: ['read'] }], { rateLimits: ['read=2/h'] });
-  assert.match(await run('import - --dry-run', '', secret), /consumer group "mailer" would receive/);
+test('a dry run spends one read, on the definitions, and causes no refusal if it may not read', async () => {
+  const grants = [{ actions: ['append', 'read'] }];
+  const { secret } = await admin.access.createKey('trial', grants, { rateLimits: ['read=2/h'] });
+  const stderr = await run('import - --dry-run', '', secret);
+  assert.match(stderr, /consumer group "mailer" would receive/);
+  assert.match(stderr, VERSION);
   await run('consume -n /paid/1 --limit 1', '', secret);
+
+  const { secret: appender } = await admin.access.createKey('appender', [{ actions: ['append'] }]);
+  assert.match(await run('import - --dry-run', '', appender), /^warning: [^\n]*may not list[^\n]*\n$/);
+  assert.deepEqual(await refusalsOf('appender', appender), []);
+});
+
+test('a dry run names the receivers to a key that may only read', async () => {
+  const { secret } = await admin.access.createKey('reader', [{ actions: ['read'] }]);
+  const stderr = await run('import - --dry-run', '', secret);
+  assert.match(stderr, /consumer group "mailer" would receive/);
+  assert.match(stderr, VERSION);
 });

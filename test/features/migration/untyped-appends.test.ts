@@ -10,6 +10,7 @@ import { z } from 'zod';
 import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
+import { Stream } from '../../../src/stream/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -168,6 +169,13 @@ test('a warning is printed once, although every receipt repeats it', async () =>
   const { code, stderr } = await cli(1, ['produce', '--ndjson'], line.repeat(2));
   assert.equal(code, 0);
   assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*\n$/);
+});
+
+test('a check that fails does not fail its stored batch', async (context) => {
+  const refuse = () => Promise.reject(new FlotillaError('TOO_MANY_REQUESTS', 'busy'));
+  context.mock.getter(Stream.prototype, 'slices', () => ({ isDue: true, next: refuse }));
+  const { status, warning } = await post(1, operator, 'visits/events', new Array(100).fill(PAID));
+  assert.deepEqual([status, warning], [201, undefined]);
 });
 
 function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {

@@ -10,7 +10,6 @@ import { Event } from "./event.js";
 
 export interface ListDefinitionsRequest {
   stream: string;
-  onlyIfFree: boolean;
 }
 
 export interface ListDefinitionsResponse {
@@ -76,16 +75,13 @@ export interface DefinitionTag {
 }
 
 function createBaseListDefinitionsRequest(): ListDefinitionsRequest {
-  return { stream: "", onlyIfFree: false };
+  return { stream: "" };
 }
 
 export const ListDefinitionsRequest: MessageFns<ListDefinitionsRequest> = {
   encode(message: ListDefinitionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stream !== "") {
       writer.uint32(10).string(message.stream);
-    }
-    if (message.onlyIfFree !== false) {
-      writer.uint32(16).bool(message.onlyIfFree);
     }
     return writer;
   },
@@ -109,14 +105,6 @@ export const ListDefinitionsRequest: MessageFns<ListDefinitionsRequest> = {
             }
 
             message.stream = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.onlyIfFree = reader.bool();
             continue;
           }
         }

@@ -117,7 +117,6 @@ export interface ListGroupsRequest {
   stream: string;
   limit: number;
   after: string;
-  onlyIfFree: boolean;
 }
 
 export interface ListGroupsResponse {
@@ -1218,7 +1217,7 @@ export const GetGroupResponse: MessageFns<GetGroupResponse> = {
 };
 
 function createBaseListGroupsRequest(): ListGroupsRequest {
-  return { stream: "", limit: 0, after: "", onlyIfFree: false };
+  return { stream: "", limit: 0, after: "" };
 }
 
 export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
@@ -1231,9 +1230,6 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
     }
     if (message.after !== "") {
       writer.uint32(26).string(message.after);
-    }
-    if (message.onlyIfFree !== false) {
-      writer.uint32(32).bool(message.onlyIfFree);
     }
     return writer;
   },
@@ -1273,14 +1269,6 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
             }
 
             message.after = reader.string();
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.onlyIfFree = reader.bool();
             continue;
           }
         }

@@ -7,6 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { NewEvent, PackedBody, Receipt } from "./event.js";
+import { Filter } from "./event_service.js";
 
 export interface NamedImport {
   name: string;
@@ -21,12 +22,25 @@ export interface NamedImport {
 export interface ListImportsRequest {
   stream: string;
   name: string;
+  withOutlook: boolean;
 }
 
 export interface ListImportsResponse {
   imports: NamedImport[];
   incarnation: string;
   receiverCount: number;
+  outlook: ImportOutlook | undefined;
+}
+
+export interface ImportOutlook {
+  receivers: ImportReceiver[];
+  hasDefinitions: boolean;
+}
+
+export interface ImportReceiver {
+  name: string;
+  isWebhook: boolean;
+  filter: Filter | undefined;
 }
 
 export interface AppendToImportRequest {
@@ -186,7 +200,7 @@ export const NamedImport: MessageFns<NamedImport> = {
 };
 
 function createBaseListImportsRequest(): ListImportsRequest {
-  return { stream: "", name: "" };
+  return { stream: "", name: "", withOutlook: false };
 }
 
 export const ListImportsRequest: MessageFns<ListImportsRequest> = {
@@ -196,6 +210,9 @@ export const ListImportsRequest: MessageFns<ListImportsRequest> = {
     }
     if (message.name !== "") {
       writer.uint32(18).string(message.name);
+    }
+    if (message.withOutlook !== false) {
+      writer.uint32(24).bool(message.withOutlook);
     }
     return writer;
   },
@@ -229,6 +246,14 @@ export const ListImportsRequest: MessageFns<ListImportsRequest> = {
             message.name = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.withOutlook = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -243,7 +268,7 @@ export const ListImportsRequest: MessageFns<ListImportsRequest> = {
 };
 
 function createBaseListImportsResponse(): ListImportsResponse {
-  return { imports: [], incarnation: "", receiverCount: 0 };
+  return { imports: [], incarnation: "", receiverCount: 0, outlook: undefined };
 }
 
 export const ListImportsResponse: MessageFns<ListImportsResponse> = {
@@ -256,6 +281,9 @@ export const ListImportsResponse: MessageFns<ListImportsResponse> = {
     }
     if (message.receiverCount !== 0) {
       writer.uint32(24).int32(message.receiverCount);
+    }
+    if (message.outlook !== undefined) {
+      ImportOutlook.encode(message.outlook, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -295,6 +323,139 @@ export const ListImportsResponse: MessageFns<ListImportsResponse> = {
             }
 
             message.receiverCount = reader.int32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.outlook = ImportOutlook.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportOutlook(): ImportOutlook {
+  return { receivers: [], hasDefinitions: false };
+}
+
+export const ImportOutlook: MessageFns<ImportOutlook> = {
+  encode(message: ImportOutlook, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.receivers) {
+      ImportReceiver.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.hasDefinitions !== false) {
+      writer.uint32(16).bool(message.hasDefinitions);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportOutlook {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportOutlook();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.receivers.push(ImportReceiver.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasDefinitions = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportReceiver(): ImportReceiver {
+  return { name: "", isWebhook: false, filter: undefined };
+}
+
+export const ImportReceiver: MessageFns<ImportReceiver> = {
+  encode(message: ImportReceiver, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.isWebhook !== false) {
+      writer.uint32(16).bool(message.isWebhook);
+    }
+    if (message.filter !== undefined) {
+      Filter.encode(message.filter, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportReceiver {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportReceiver();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isWebhook = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.filter = Filter.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -88,7 +88,6 @@ export interface ListWebhooksRequest {
   stream: string;
   limit: number;
   after: string;
-  onlyIfFree: boolean;
 }
 
 export interface ListWebhooksResponse {
@@ -835,7 +834,7 @@ export const GetWebhookResponse: MessageFns<GetWebhookResponse> = {
 };
 
 function createBaseListWebhooksRequest(): ListWebhooksRequest {
-  return { stream: "", limit: 0, after: "", onlyIfFree: false };
+  return { stream: "", limit: 0, after: "" };
 }
 
 export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
@@ -848,9 +847,6 @@ export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
     }
     if (message.after !== "") {
       writer.uint32(26).string(message.after);
-    }
-    if (message.onlyIfFree !== false) {
-      writer.uint32(32).bool(message.onlyIfFree);
     }
     return writer;
   },
@@ -890,14 +886,6 @@ export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
             }
 
             message.after = reader.string();
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.onlyIfFree = reader.bool();
             continue;
           }
         }

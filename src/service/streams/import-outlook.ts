@@ -1,0 +1,20 @@
+import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { filterToProto, type proto } from '../../wire/index.js';
+import { isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
+import { isListedFor } from '../consumers/group-scope.js';
+import type { StreamContext } from '../routing/dispatcher.js';
+
+/**
+ * Returns what an import needs for its warnings, so that it makes no call that would be refused or counted. It comes
+ * from memory, and has no events, backlogs or definitions.
+ */
+export function outlookOf({ caller, stream: { state }, streamName }: StreamContext): proto.ImportOutlook {
+  const listsWebhooks =
+    isPermitted(caller, 'manage', streamName) && namespacesFor(uncounted(caller), 'manage', streamName) === undefined;
+  const isWebhook = ({ webhook }: ConsumerGroup): boolean => listsWebhooks && webhook !== undefined;
+  const receivers = state.groups
+    .all()
+    .filter((group) => isWebhook(group) || isListedFor(caller, streamName, group))
+    .map((group) => ({ name: group.name, isWebhook: isWebhook(group), filter: filterToProto(group.settings.filter) }));
+  return { receivers, hasDefinitions: state.definitions.length > 0 && isPermitted(caller, 'read', streamName) };
+}
