@@ -1,7 +1,7 @@
 import { pageOf } from '../base/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { RecurringStatus, Service } from '../service/index.js';
-import { missingLabelsToProto, newEventFromProto, newEventToProto, type proto, receiptToProto } from '../wire/index.js';
+import { labelWarningsToProto, newEventFromProto, newEventToProto, type proto, receiptToProto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/recurring_service.proto. */
 export function recurringHandlers({ recurring }: Service): Handlers<typeof proto.RecurringServiceDefinition> {
@@ -29,8 +29,8 @@ function fromProto({ stream, name, cron, timeZone, everyMs, event }: proto.SetRe
 
 function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {
   const { previousTimeZone = '', cronWarning = '', rateWarning = '', lockedOutOwner = '' } = result;
-  const missingLabels = result.missingLabels === undefined ? [] : [missingLabelsToProto(result.missingLabels)];
-  return { schedule: toProto(result), previousTimeZone, cronWarning, rateWarning, lockedOutOwner, missingLabels };
+  const labelWarnings = labelWarningsToProto(result.missingLabels && [result.missingLabels]);
+  return { schedule: toProto(result), previousTimeZone, cronWarning, rateWarning, lockedOutOwner, labelWarnings };
 }
 
 function toProto(status: RecurringStatus): proto.RecurringSchedule {

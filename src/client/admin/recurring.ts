@@ -100,7 +100,7 @@ export class RecurringSchedule<Input = EventInput> {
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal }).catch(explainOldNode)
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
     emitWarnings(request, response);
-    reportLabels(this.context, response.missingLabels);
+    reportLabels(this.context, response.labelWarnings);
     return infoOf(response);
   }
 

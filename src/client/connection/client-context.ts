@@ -1,5 +1,6 @@
 import type { EmptySelections, MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
+import type { proto } from '../../wire/index.js';
 import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
@@ -47,6 +48,10 @@ export interface Advice {
 }
 
 /** @internal */
-export function reportLabels({ advice }: Pick<ClientContext, 'advice'>, found: readonly MissingLabels[]): void {
-  for (const missing of found) advice?.onMissingLabels?.(missing);
+export function reportLabels(
+  { advice }: Pick<ClientContext, 'advice'>,
+  warnings: proto.LabelWarnings | undefined,
+): void {
+  if (warnings === undefined) return;
+  for (const missing of warnings.missing) advice?.onMissingLabels?.(missing);
 }

@@ -142,7 +142,7 @@ export class ImportWriter<Cursor> {
     const { receipt } = response;
     if (receipt === undefined) return undefined;
     context.incarnation.acknowledged(receipt);
-    reportLabels(context, receipt.missingLabels);
+    reportLabels(context, receipt.labelWarnings);
     this.dropped.add('dead letters', receipt.deadLetters.length);
     return parseEventId(receipt.firstId, 'receipt.first_id');
   }

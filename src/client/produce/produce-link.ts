@@ -104,7 +104,7 @@ export class RpcProduceLink implements ProduceLink {
     switch (outcome?.$case) {
       case 'receipt':
         this.pin.acknowledged(outcome.value);
-        reportLabels(this.context, outcome.value.missingLabels);
+        reportLabels(this.context, outcome.value.labelWarnings);
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':

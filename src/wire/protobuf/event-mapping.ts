@@ -94,7 +94,7 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
 interface EventReceipt
   extends Omit<
     proto.Receipt,
-    'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs' | 'missingLabels'
+    'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs' | 'labelWarnings'
   > {
   readonly firstId: EventId;
   readonly lastId: EventId;
@@ -105,8 +105,9 @@ interface EventReceipt
   readonly missingLabels?: readonly MissingLabels[];
 }
 
-export function missingLabelsToProto(missing: MissingLabels): proto.MissingLabels {
-  return { ...missing, tagNames: [...missing.tagNames] };
+export function labelWarningsToProto(found: readonly MissingLabels[] | undefined): proto.LabelWarnings | undefined {
+  if (found === undefined || found.length === 0) return undefined;
+  return { missing: found.map((each) => ({ ...each, tagNames: [...each.tagNames] })) };
 }
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
@@ -121,7 +122,7 @@ export function receiptToProto(receipt: EventReceipt): proto.Receipt {
     replicas: receipt.replicas ?? 0,
     isDuplicate: receipt.isDuplicate ?? false,
     timestampMs: receipt.timestampMs ?? 0,
-    missingLabels: receipt.missingLabels?.map(missingLabelsToProto) ?? [],
+    labelWarnings: labelWarningsToProto(receipt.missingLabels),
   };
 }
 

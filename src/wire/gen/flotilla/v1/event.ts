@@ -102,7 +102,11 @@ export interface Receipt {
   replicas: number;
   isDuplicate: boolean;
   timestampMs: number;
-  missingLabels: MissingLabels[];
+  labelWarnings: LabelWarnings | undefined;
+}
+
+export interface LabelWarnings {
+  missing: MissingLabels[];
 }
 
 export interface MissingLabels {
@@ -1121,7 +1125,7 @@ function createBaseReceipt(): Receipt {
     replicas: 0,
     isDuplicate: false,
     timestampMs: 0,
-    missingLabels: [],
+    labelWarnings: undefined,
   };
 }
 
@@ -1161,8 +1165,8 @@ export const Receipt: MessageFns<Receipt> = {
     if (message.timestampMs !== 0) {
       writer.uint32(80).int64(message.timestampMs);
     }
-    for (const v of message.missingLabels) {
-      MissingLabels.encode(v!, writer.uint32(90).fork()).join();
+    if (message.labelWarnings !== undefined) {
+      LabelWarnings.encode(message.labelWarnings, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -1275,7 +1279,53 @@ export const Receipt: MessageFns<Receipt> = {
               break;
             }
 
-            message.missingLabels.push(MissingLabels.decode(reader, reader.uint32()));
+            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLabelWarnings(): LabelWarnings {
+  return { missing: [] };
+}
+
+export const LabelWarnings: MessageFns<LabelWarnings> = {
+  encode(message: LabelWarnings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.missing) {
+      MissingLabels.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LabelWarnings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLabelWarnings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.missing.push(MissingLabels.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MissingLabels, NewEvent, Receipt } from "./event.js";
+import { LabelWarnings, NewEvent, Receipt } from "./event.js";
 
 export interface RecurringSchedule {
   name: string;
@@ -36,7 +36,7 @@ export interface SetRecurringResponse {
   cronWarning: string;
   rateWarning: string;
   lockedOutOwner: string;
-  missingLabels: MissingLabels[];
+  labelWarnings: LabelWarnings | undefined;
 }
 
 export interface ChangeRecurringRequest {
@@ -52,7 +52,7 @@ export interface ChangeRecurringResponse {
   schedule: RecurringSchedule | undefined;
   previousTimeZone: string;
   cronWarning: string;
-  missingLabels: MissingLabels[];
+  labelWarnings: LabelWarnings | undefined;
 }
 
 export interface GetRecurringRequest {
@@ -372,7 +372,7 @@ function createBaseSetRecurringResponse(): SetRecurringResponse {
     cronWarning: "",
     rateWarning: "",
     lockedOutOwner: "",
-    missingLabels: [],
+    labelWarnings: undefined,
   };
 }
 
@@ -393,8 +393,8 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
     if (message.lockedOutOwner !== "") {
       writer.uint32(42).string(message.lockedOutOwner);
     }
-    for (const v of message.missingLabels) {
-      MissingLabels.encode(v!, writer.uint32(50).fork()).join();
+    if (message.labelWarnings !== undefined) {
+      LabelWarnings.encode(message.labelWarnings, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -457,7 +457,7 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
               break;
             }
 
-            message.missingLabels.push(MissingLabels.decode(reader, reader.uint32()));
+            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -575,7 +575,7 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
 };
 
 function createBaseChangeRecurringResponse(): ChangeRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "", cronWarning: "", missingLabels: [] };
+  return { schedule: undefined, previousTimeZone: "", cronWarning: "", labelWarnings: undefined };
 }
 
 export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
@@ -589,8 +589,8 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
     if (message.cronWarning !== "") {
       writer.uint32(26).string(message.cronWarning);
     }
-    for (const v of message.missingLabels) {
-      MissingLabels.encode(v!, writer.uint32(50).fork()).join();
+    if (message.labelWarnings !== undefined) {
+      LabelWarnings.encode(message.labelWarnings, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -637,7 +637,7 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
               break;
             }
 
-            message.missingLabels.push(MissingLabels.decode(reader, reader.uint32()));
+            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
             continue;
           }
         }
