@@ -30,6 +30,7 @@ import { FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import { batchesOf, type EventRows, joinRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
+import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';
 import { ConditionLookup } from './append/condition-lookup.js';
 import { ErasedKeys } from './append/erased-keys.js';
@@ -332,6 +333,11 @@ export class Stream {
       withAddedTags: true,
       ...options,
     });
+  }
+
+  /** See {@link untaggedEvents}. */
+  untagged(request: UntaggedRequest): Promise<UntaggedPage> {
+    return untaggedEvents(this.group, this.index, request);
   }
 
   /**

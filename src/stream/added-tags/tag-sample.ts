@@ -4,11 +4,12 @@ import { type Event, sizeOf } from '../../event/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import { type EventIndex, Search } from '../event-index/index.js';
 import { selected } from '../lookup/selected.js';
-import { indexAfter, stepBytesOf, type UntaggedRequest, untaggedEvents } from './untagged-events.js';
+import { indexAfter, stepBytesOf, type UntaggedPage, type UntaggedRequest } from './untagged-events.js';
 
 interface SampledStream {
   readonly group: StreamGroup;
   readonly index: EventIndex;
+  untagged(request: UntaggedRequest): Promise<UntaggedPage>;
 }
 
 interface SampleRequest extends Omit<UntaggedRequest, 'limit' | 'wastedBytesMax'> {
@@ -24,12 +25,9 @@ interface Sample {
 
 /** Returns a page of a query's events without a tag. Its cost does not depend on the length of the log. */
 export function sampleTag(stream: SampledStream, request: SampleRequest): Promise<Sample> {
-  const { group, index } = stream;
-  return retryIfOvertaken(group, async () => {
+  return retryIfOvertaken(stream.group, async () => {
     const limits = { limit: LIMITS.untaggedEvents, wastedBytesMax: LIMITS.tagSearchBytes };
-    const page = (await canSearch(stream, request))
-      ? await untaggedEvents(group, index, { ...limits, ...request })
-      : undefined;
+    const page = (await canSearch(stream, request)) ? await stream.untagged({ ...limits, ...request }) : undefined;
     const found = [...(page?.events ?? [])];
     for (const backwards of request.withEnds ? [false, true] : [])
       if (bytesOf(found) < LIMITS.readChunkBytes) found.push(...(await eventsAtEnd(stream, request, backwards)));

@@ -1,5 +1,4 @@
 /** Counts the work of globs in a shop with a few refunds, whose log and leaves are not cached. */
-
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
@@ -12,7 +11,6 @@ import {
 } from '../../../src/event/index.js';
 import { scopeOf } from '../../../src/service/auth/authorize.js';
 import { filterFor } from '../../../src/service/read/read-request.js';
-import { untaggedEvents } from '../../../src/stream/added-tags/untagged-events.js';
 import { UNSLICED } from '../../../src/stream/index.js';
 import { scanLog } from '../../../src/stream/lookup/log-scan.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
@@ -233,7 +231,7 @@ test('the globs that cover due copies add no scan to a glob that starts with **'
 
 async function untagged(terms: QueryTerms, limit = 10) {
   const request = { query: compileQuery(terms), tagName: 'customer', afterCounter: 0, limit, slices: UNSLICED };
-  const { events, nextAfter } = await untaggedEvents(stream.group, stream.index, request);
+  const { events, nextAfter } = await stream.untagged(request);
   return [events.map(({ id }) => id.counter), nextAfter];
 }
 
@@ -249,7 +247,7 @@ test('a search for events without a tag skips those that have it', async () => {
 test('it ends a page if the index lists many events that the query rejects', async () => {
   const query = compileQuery({ globs: ['/orders/*x/paid'] });
   const request = { query, tagName: 'customer', afterCounter: 0, limit: 10, wastedBytesMax: 1, slices: UNSLICED };
-  assert.deepEqual(await untaggedEvents(stream.group, stream.index, request), { events: [], nextAfter: PER_RECORD });
+  assert.deepEqual(await stream.untagged(request), { events: [], nextAfter: PER_RECORD });
 });
 
 test('it also skips events that gained the tag later, even if they were linked twice', async () => {

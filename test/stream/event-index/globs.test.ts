@@ -1,5 +1,4 @@
 /** Random globs select the same events through the index as in a scan, whatever has happened to the index. */
-
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
@@ -11,7 +10,6 @@ import {
   formatEventId,
   narrowed,
 } from '../../../src/event/index.js';
-import { untaggedEvents } from '../../../src/stream/added-tags/untagged-events.js';
 import { ComponentPattern } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';
@@ -45,13 +43,7 @@ async function compare(stream: Stream, all: readonly Event[], draws: RandomInput
   const untagged = expected.filter(
     ({ id, tags }) => id.counter > afterCounter && !tags?.some((tag) => tag.startsWith(`${tagName}:`)),
   );
-  const page = await untaggedEvents(stream.group, stream.index, {
-    query,
-    tagName,
-    limit,
-    afterCounter,
-    slices: UNSLICED,
-  });
+  const page = await stream.untagged({ query, tagName, limit, afterCounter, slices: UNSLICED });
   assert.deepEqual(
     [linesOf(page.events), page.nextAfter],
     [linesOf(untagged.slice(0, limit)), untagged[limit - 1]?.id.counter],
