@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../base/index.js';
-import type { Block } from './block.js';
+import { Block, CHECKSUM_BYTES } from './block.js';
 import type { BlockCache } from './run-file.js';
 
 /** The memory overhead of a cached block's JavaScript objects. */
@@ -59,9 +59,9 @@ export class BlockQueues implements BlockCache {
   }
 
   keep(cached: Map<number, Block>, offset: number, block: Block, isLeaf: boolean): void {
-    if (!isLeaf) this.inner.add(block, { cached, offset }, LIMITS.indexCacheBytes);
-    else if (this.isRepeated(offset) && sizeOf(block) <= BLOCK_BYTES_MAX)
-      this.leaves.add(block, { cached, offset }, LIMITS.indexLeafCacheBytes);
+    if (!isLeaf) this.inner.add(withOwnMemory(block), { cached, offset }, LIMITS.indexCacheBytes);
+    else if (this.isRepeated(offset) && block.bytes.byteLength <= BLOCK_BYTES_MAX)
+      this.leaves.add(withOwnMemory(block), { cached, offset }, LIMITS.indexLeafCacheBytes);
   }
 
   private isRepeated(offset: number): boolean {
@@ -77,7 +77,16 @@ export class BlockQueues implements BlockCache {
   }
 }
 
-/** A block can be a view that retains a larger buffer. */
+/** A block can be a view that would retain a much larger buffer, such as the pool that small buffers share. */
+function withOwnMemory(block: Block): Block {
+  const { bytes } = block;
+  // A block that was read by itself is followed only by its encoding and its checksum.
+  if (bytes.buffer.byteLength <= bytes.byteLength + 1 + CHECKSUM_BYTES) return block;
+  const copy = Buffer.allocUnsafeSlow(bytes.byteLength);
+  bytes.copy(copy);
+  return new Block(copy);
+}
+
 function sizeOf({ bytes }: Block): number {
   return bytes.buffer.byteLength + BLOCK_OVERHEAD_BYTES;
 }
