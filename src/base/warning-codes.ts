@@ -25,6 +25,10 @@ export const WARNINGS = {
       'deleted objects as old versions.',
     remedy: 'If the failure persists, check the endpoint. For old versions, add a lifecycle rule that expires them.',
   },
+  FLOTILLA_CALLBACK_FAILED: {
+    cause: 'A callback that is not awaited, such as `onFailure` or `onCaughtUp`, returned a promise that was rejected.',
+    remedy: 'Handle the error in the callback. The worker, read or other call has continued.',
+  },
   FLOTILLA_COPIED_DATA: {
     cause:
       'A changed copy of a typed event was appended, and its schema transforms data. Readers transform the copied ' +

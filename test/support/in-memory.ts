@@ -1,3 +1,4 @@
+import type { TestContext } from 'node:test';
 import type { TestCluster, TestClusterOptions } from '../../src/testing/index.js';
 import { MemoryCluster } from '../../src/testing/memory-cluster.js';
 import { firstActorOf, type IdOptions } from './ids.js';
@@ -29,11 +30,11 @@ export async function startTestCluster({
 /** Wraps a test body and passes it a new in-memory cluster. */
 export function withTestCluster(
   options: TestClusterOptions & IdOptions,
-  body: (cluster: TestCluster) => Promise<void>,
-): () => Promise<void> {
-  return async () => {
+  body: (cluster: TestCluster, context: TestContext) => Promise<void>,
+): (context: TestContext) => Promise<void> {
+  return async (context) => {
     await using cluster = await startTestCluster(options);
-    await body(cluster);
+    await body(cluster, context);
   };
 }
 

@@ -23,6 +23,7 @@ import { isActive, whenActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
@@ -183,7 +184,7 @@ export class Erasure {
     const signal = signalOf(options, checkPurgedOptions);
     for (;;) {
       const replicas = await this.progress({ signal });
-      options.onProgress?.(replicas);
+      warnIfRejected('onProgress', options.onProgress?.(replicas));
       if (replicas.every(({ state }) => state === 'purged')) return;
       await pause(LIMITS.purgePollMs, [signal, this.#context.closing]);
       throwIfAborted(signal);

@@ -1,4 +1,5 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import type { ClientContext } from './client-context.js';
 import { type Responses, StalledRead } from './plain-calls.js';
 import type { ReadAttempt } from './read-transports.js';
@@ -158,6 +159,6 @@ class ReadCursor<Response, Item> {
     const override = read.afterFailure?.(failure);
     if (override === 'at once') return;
     await retry.failed(failure, override);
-    read.onReconnect?.(failure);
+    warnIfRejected('onReconnect', read.onReconnect?.(failure));
   }
 }

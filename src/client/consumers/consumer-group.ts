@@ -7,6 +7,7 @@ import type { ClientContext } from '../connection/client-context.js';
 import { clientClosed } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck, withoutApplied } from '../options/option-check.js';
 import { warn } from '../options/warnings.js';
 import type { EventForm } from '../produce/event-form.js';
@@ -270,7 +271,9 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     const { concurrency = CONCURRENCY, signal, stopTimeoutMs, consumerName, onFailure: given } = options;
     const onFailure: WorkerOptions<Out, In>['onFailure'] =
-      given === undefined ? warnOfFirstFailure(this.name) : (error, delivery) => given(error, delivery);
+      given === undefined
+        ? warnOfFirstFailure(this.name)
+        : (error, delivery) => warnIfRejected('onFailure', given(error, delivery));
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
     await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs, consumerName });

@@ -1,4 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
 import { unknownOutcome } from './append-errors.js';
 import type { Batch } from './batch.js';
@@ -20,6 +21,6 @@ export function applyOnUnknown(
   }
   // Deferred, so that a callback that throws or produces cannot interrupt the sender.
   if (onRetry !== undefined && batch.hasPendingCalls)
-    queueMicrotask(() => onRetry({ events: batch.packed.count, cause }));
+    queueMicrotask(() => warnIfRejected('onRetry', onRetry({ events: batch.packed.count, cause })));
   return false;
 }

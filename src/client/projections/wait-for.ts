@@ -3,6 +3,7 @@ import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import { BackOff } from '../connection/back-off.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { abortable, pause } from '../connection/signals.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import { isOfHistory, parseStored, positionOf } from './checkpoints.js';
 import type { Definition } from './epoch.js';
@@ -101,7 +102,7 @@ class Wait {
         continue;
       }
       const end = this.target === undefined ? this.last : Math.max(this.needed, isDone ? this.target.after : 0);
-      onProgress?.({ position: Math.min(counterOf(position), end), end });
+      warnIfRejected('onProgress', onProgress?.({ position: Math.min(counterOf(position), end), end }));
       const unselected = isDone ? await this.findUnselected() : undefined;
       if (isDone && unselected === undefined) return;
       // An instance that has just started may grow the filter, and have the event replayed.

@@ -7,6 +7,7 @@ import type { ReadAttempt } from '../connection/read-transports.js';
 import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
 import type { RetryOverride } from '../connection/retry-state.js';
 import { spreadResponses } from '../connection/spread-reads.js';
+import { warnIfRejected } from '../options/callbacks.js';
 import { type Event, eventsOfBatches, eventsOfPacks, eventsOfRows, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
 
@@ -121,7 +122,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       case 'caughtUp':
         if (this.lacksLast) this.lastId = this.endId;
         if (this.initialRequest.latest && !this.hasCurrentState) this.skipSuperseded();
-        callBack(() => this.options.onCaughtUp?.());
+        callBack('onCaughtUp', () => this.options.onCaughtUp?.());
         return undefined;
       case 'checkpointId':
         this.lastCounter = parseEventId(content.value, 'checkpoint_id').counter;
@@ -129,7 +130,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         return undefined;
       case 'nonDurable': {
         const { events, dropped } = content.value;
-        if (dropped > 0) callBack(() => this.options.onDropped?.(dropped));
+        if (dropped > 0) callBack('onDropped', () => this.options.onDropped?.(dropped));
         return events.map((event) => nonDurableEvent(nonDurableFromProto(event)));
       }
       case 'events':
@@ -194,7 +195,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   private reportStart(): void {
     const { isConfirmed: confirmed, endId, incarnation } = this;
-    callBack(() => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
+    callBack('onStarted', () => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
   }
 
   afterFailure({ code }: FlotillaError): RetryOverride | 'at once' {
@@ -256,9 +257,9 @@ function counterOf(id: string): number {
 }
 
 /** Runs an application callback and wraps any error in a CallbackFailure. */
-function callBack(callback: () => void): void {
+function callBack(option: string, callback: () => unknown): void {
   try {
-    callback();
+    warnIfRejected(option, callback());
   } catch (error) {
     throw new CallbackFailure(error);
   }

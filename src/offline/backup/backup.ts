@@ -10,6 +10,7 @@ import {
 import { type BackedUpRun, type BackupGap, gapOf } from '../../backup/index.js';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import type { FlotillaClient, LogStart } from '../../client/index.js';
+import { warnIfRejected } from '../../client/options/index.js';
 import { type Ancestry, without } from '../../machine/stream/index.js';
 import type { LogTail } from '../../wire/index.js';
 import { extentOf } from '../counter-extent.js';
@@ -125,7 +126,7 @@ async function copyLog(
       }
       added.addedRecords += part.records.length;
       const index = part.records.at(-1)?.index ?? 0;
-      onProgress?.({ bytes: added.addedBytes, index, through: run.start.throughIndex });
+      warnIfRejected('onProgress', onProgress?.({ bytes: added.addedBytes, index, through: run.start.throughIndex }));
     }
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
     await run.writer.finish(run.start.confirmed);
@@ -161,7 +162,7 @@ export async function verifyBackup(
     await folder.readRecords(file, before).catch(note);
     before = file.tail;
     bytes += file.bytes;
-    onProgress?.({ bytes, of: backup.bytes });
+    warnIfRejected('onProgress', onProgress?.({ bytes, of: backup.bytes }));
   }
   return { backup, damages };
 }

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
+import { warnIfRejected } from '../../client/options/index.js';
 import { rethrowEnvironmentFailure } from '../../storage/disk/index.js';
 import {
   describeIncarnationMismatch,
@@ -70,7 +71,7 @@ export class GroupVerification {
   constructor(view: GroupView, scratchPath: string, onProgress: OnProgress) {
     this.view = view;
     this.scratchPath = scratchPath;
-    this.onProgress = onProgress;
+    this.onProgress = (progress) => warnIfRejected('onProgress', onProgress(progress));
   }
 
   async run(journaled: JournaledRecords): Promise<VerifiedGroup> {

@@ -9,6 +9,7 @@ import {
   listHistories,
 } from '../../backup/index.js';
 import { CounterSet, invalidArgument, LIMITS, processWarning } from '../../base/index.js';
+import { warnIfRejected } from '../../client/options/index.js';
 import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { type BackupSummary, extentOfRun } from '../backup/backup.js';
@@ -75,8 +76,9 @@ export async function verifyBackupHistory(
     location.history === undefined && history.summary.replaces !== undefined
       ? ancestorsOf(history, await listHistories(store))
       : [];
-  const damages = new Set(await history.verify(onProgress));
-  for (const ancestor of replaced) for (const damage of await ancestor.verify(onProgress)) damages.add(damage);
+  const report: typeof onProgress = (progress) => warnIfRejected('onProgress', onProgress?.(progress));
+  const damages = new Set(await history.verify(report));
+  for (const ancestor of replaced) for (const damage of await ancestor.verify(report)) damages.add(damage);
   return { ...(await describe(store.url, history)), damages: [...damages] };
 }
 

@@ -1,4 +1,5 @@
 import { invalidArgument, LIMITS, present } from '../../base/index.js';
+import { warnIfRejected } from '../../client/options/index.js';
 import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
@@ -93,7 +94,7 @@ export class StreamRestore {
       yield records;
       for (const record of records) census.add(record);
       progress.bytes += chunk.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-      selection.onProgress?.(machine.lastCounter, { stream: backup.stream, ...progress });
+      warnIfRejected('onProgress', selection.onProgress?.(machine.lastCounter, { stream: backup.stream, ...progress }));
     }
     const { schedules = [] } = machine.recurring ?? {};
     const closing = copy.closingRecords(census.tail, version, schedules);

@@ -8,6 +8,7 @@ import { callWithRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { abortable, signalOf, throwIfAborted } from '../../connection/signals.js';
 import { wordOf } from '../../options/arguments.js';
+import { warnIfRejected } from '../../options/callbacks.js';
 import { optionsCheck } from '../../options/option-check.js';
 import { warnOnce } from '../../options/warnings.js';
 import type { Event } from '../../read/event.js';
@@ -107,7 +108,10 @@ export class Migration {
       for await (const events of this.eventsOf(some, after)) {
         for (const [survey, event] of events) survey.scan(event);
         this.checked += events.length;
-        this.options.onProgress?.({ phase: 'checking', events: this.checked, totalEvents: undefined });
+        warnIfRejected(
+          'onProgress',
+          this.options.onProgress?.({ phase: 'checking', events: this.checked, totalEvents: undefined }),
+        );
       }
       // Scan earlier events too if the scan has revealed a new tag or a changed value, which they may also need.
       await this.scan(some.filter(({ scanAfter = after }) => scanAfter < after));
@@ -124,7 +128,7 @@ export class Migration {
       await addTags(context, events, { signal });
       this.tagged += events.length;
       if (++calls % CALLS_PER_RECORD === 0) await this.record(surveys, events.at(-1)?.id ?? '');
-      this.options.onProgress?.({ phase: 'tagging', events: this.tagged, totalEvents });
+      warnIfRejected('onProgress', this.options.onProgress?.({ phase: 'tagging', events: this.tagged, totalEvents }));
     };
     let sending = Promise.resolve();
     try {
