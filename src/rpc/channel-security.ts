@@ -24,7 +24,7 @@ export interface Identity {
 export interface ChannelSecurityOptions {
   /** Trusted CA certificates, as PEM. If empty, the root certificates of Node.js are used. */
   readonly authorities?: readonly string[] | undefined;
-  /** If not empty, only the root certificates with these fingerprints are trusted. */
+  /** @internal If not empty, only the root certificates with these fingerprints are trusted. */
   readonly fingerprints?: readonly string[] | undefined;
   /** The client certificate and key. */
   readonly identity?: Identity | undefined;
@@ -39,13 +39,13 @@ export interface ChannelSecurityOptions {
 export interface ChannelSecurity {
   /** Headers sent with every call. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Set if TLS is used without a CA certificate of the caller's choice. */
+  /** @internal Set if TLS is used without a CA certificate of the caller's choice. */
   readonly usesDefaultRoots?: true;
-  /** Replaces the network, for a store or test cluster in this process. */
+  /** @internal Replaces the network, for a store or test cluster in this process. */
   readonly route?: (address: string) => ChannelParts;
-  /** Notified when a call within a session fails, which `route` cannot see. */
+  /** @internal Notified when a call within a session fails, which `route` cannot see. */
   readonly onFailure?: (error: FlotillaError) => void;
-  /** The projection batches that are running. A test cluster waits for them before it skips time. */
+  /** @internal The projection batches that are running. A test cluster waits for them before it skips time. */
   readonly runningBatches?: Set<object>;
 }
 
