@@ -12,3 +12,6 @@ export const VERSION_6 = 6;
 
 /** The cluster version of release 0.5.0. */
 export const VERSION_7 = 7;
+
+/** The cluster version of release 0.7.0. */
+export const VERSION_8 = 8;

@@ -1,4 +1,12 @@
-import { FlotillaError, UNKNOWN_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
+import {
+  FlotillaError,
+  UNKNOWN_VERSION,
+  VERSION_4,
+  VERSION_5,
+  VERSION_6,
+  VERSION_7,
+  VERSION_8,
+} from '../../base/index.js';
 import { ActiveVersion, FEATURES, type Feature, versionHas } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
 
@@ -8,6 +16,7 @@ const RELEASES: Readonly<Record<number, string>> = {
   [VERSION_5]: '0.3.0',
   [VERSION_6]: '0.4.0',
   [VERSION_7]: '0.5.0',
+  [VERSION_8]: '0.7.0',
 };
 
 export type VersionReport = Pick<proto.ListMembersResponse, 'activeVersion' | 'highestVersion'>;

@@ -15,6 +15,7 @@ import {
   VERSION_5,
   VERSION_6,
   VERSION_7,
+  VERSION_8,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
@@ -352,11 +353,20 @@ export interface Checkpoint extends LogOrigin {
  * checkpoint is sent before the records, so the later formats make a node without that cluster version reject the
  * records instead of misreading them.
  */
-export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4, version6: 5, version7: 6 } as const;
+export const CHECKPOINT_FORMATS = {
+  plain: 1,
+  legacy: 2,
+  version4: 3,
+  version5: 4,
+  version6: 5,
+  version7: 6,
+  version8: 7,
+} as const;
 const LINE_END = 0x0a;
 
 /** The format in which to send the checkpoint of a backup that requires a cluster version. */
 export function checkpointFormatOf(version: number): number {
+  if (version >= VERSION_8) return CHECKPOINT_FORMATS.version8;
   if (version >= VERSION_7) return CHECKPOINT_FORMATS.version7;
   if (version >= VERSION_6) return CHECKPOINT_FORMATS.version6;
   if (version >= VERSION_5) return CHECKPOINT_FORMATS.version5;

@@ -1,4 +1,4 @@
-import { VERSION_7 } from '../../base/index.js';
+import { VERSION_8 } from '../../base/index.js';
 
 /** An inclusive range of cluster versions, which cover both the peer protocol and the log format. */
 export interface VersionRange {
@@ -7,7 +7,7 @@ export interface VersionRange {
 }
 
 /** The cluster versions that this build supports. */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_7 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_8 };
 
 /** Formats a range for the handshake, such as `1` or `1-2`. */
 export function formatVersions({ lowest, highest }: VersionRange): string {
