@@ -11,6 +11,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['consumers', () => import('./consumers/compare.js')],
   ['history', () => import('./history/compare.js')],
   ['groups', () => import('./groups.js')],
+  ['job-retention', () => import('./job-retention.js')],
   ['erasure', () => import('./erasure.js')],
   ['routine-erasures', () => import('./routine-erasures.js')],
   ['backup', () => import('./backup.js')],

@@ -5,7 +5,7 @@ import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
-import { backlogAgeText, backlogText } from './backlog-text.js';
+import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
 import { jobsCommand } from './group-jobs.js';
 import { missedCommand } from './group-missed.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
@@ -229,6 +229,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['filter', termsOf(group).join(' ')],
     ['order', orderText(group)],
     ...Object.entries(statsOf(group)),
+    ...parkedLossRows(group),
     ['backlog', backlogText(group)],
     ['backlog age', backlogAgeText(group)],
     ['state', stateText(group)],

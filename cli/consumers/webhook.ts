@@ -15,7 +15,7 @@ import {
 } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
-import { backlogAgeText, backlogText } from './backlog-text.js';
+import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
 import { resetCommand } from './group.js';
 import { jobsCommand } from './group-jobs.js';
 import { parkedCommand } from './group-parked.js';
@@ -329,6 +329,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['failed attempts', String(webhook.redelivered)],
     ['parked', String(webhook.parked)],
     ['skipped', String(webhook.skipped)],
+    ...parkedLossRows(webhook),
     ['timeout', `${webhook.timeoutMs} ms`],
     ['max deliveries', `${webhook.maxDeliveries}, then ${webhook.onUndeliverable}`],
     ['back-off', `${webhook.backoffMs} ms, up to ${webhook.backoffMaxMs} ms`],

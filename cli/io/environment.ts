@@ -99,7 +99,7 @@ export const OPTED_IN: Readonly<Record<string, string>> = {
   'recurring resume': 'json',
   'recurring trigger': 'json',
   'recurring delete': 'json',
-  'stream create': `${RETENTION} writer replicas json`,
+  'stream create': `${RETENTION} keep-unfinished writer replicas json`,
   'stream list': 'json',
   'stream show': 'json',
   'stream set': 'writer schema dead-letter dry-run yes json',

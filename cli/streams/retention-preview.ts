@@ -20,7 +20,8 @@ export function previewText(stream: string, preview: RetentionPreview): string {
 
 /** Asks on the terminal if a change would delete events. Rejects with CANCELLED if the user declines. */
 export async function confirmRetention(client: FlotillaClient, stream: string, changes: StreamChanges): Promise<void> {
-  if (![changes.maxEvents, changes.maxBytes, changes.maxAgeMs].some((limit) => typeof limit === 'number')) return;
+  const hasLimit = [changes.maxEvents, changes.maxBytes, changes.maxAgeMs].some((limit) => typeof limit === 'number');
+  if (!hasLimit && changes.keepUnfinished !== false) return;
   const warning = await deletionWarning(client, stream, changes);
   if (warning !== undefined && !(await confirm(`${warning}. Continue?`)))
     throw new FlotillaError('CANCELLED', 'nothing was changed');

@@ -7,6 +7,7 @@ import {
   LIMITS,
   parseQuantity,
   quantityHint,
+  retentionHoldText,
   SIZE_UNITS,
   stringifyJson,
   type Units,
@@ -48,6 +49,7 @@ const CREATE_HELP = `Each stream has its own order, ids, consumer groups and cha
 Examples:
   $ flotilla stream create orders
   $ flotilla stream create logs --replicas 1 --max-age 7d
+  $ flotilla stream create jobs --max-age 1h --max-bytes 20GiB --keep-unfinished
   $ flotilla produce --stream orders -n /orders/1 -d '{"total":20}'`;
 
 function createCommand(): Command {
@@ -187,7 +189,7 @@ function showCommand(): Command {
 
 const RETENTION_OPTIONS = ['max-events', 'max-bytes', 'max-age'] as const;
 
-const CHANGES = [...RETENTION_OPTIONS, 'writer', 'schema', 'dead-letter'] as const;
+const CHANGES = [...RETENTION_OPTIONS, 'keep-unfinished', 'writer', 'schema', 'dead-letter'] as const;
 
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
 replicas. Disk space is freed in the background. On a terminal, the command asks for
@@ -240,6 +242,11 @@ function addSettings(command: Command): Command {
     .option('--max-events <n>', 'number of events to retain, or none for no limit')
     .option('--max-bytes <size>', 'log size to retain, or none for no limit')
     .option('--max-age <duration>', 'how long to retain events, or none for no limit')
+    .option(
+      '--keep-unfinished',
+      'stop --max-age and --max-events at the oldest unfinished job, even if it has personal data',
+    )
+    .option('--no-keep-unfinished', 'let all limits delete unfinished jobs')
     .option('--writer <name>', 'allow only this named producer to append, or none to allow all')
     .option(
       '--schema <glob=file>',
@@ -255,6 +262,7 @@ function settingsOf(settings: Settings): StreamChanges {
     maxEvents: limitOf(settings, 'max-events', COUNT_UNITS, 'a whole number'),
     maxBytes: limitOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
     maxAgeMs: limitOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
+    keepUnfinished: settings.isGiven('keep-unfinished') ? settings.flag('keep-unfinished') : undefined,
     writer: writerOf(settings),
     deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
   };
@@ -329,7 +337,7 @@ function replicaText({ actorId, leader, voter, lag }: Replica): string {
 
 function textOf(info: StreamInfo): string {
   const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas, snapshots } = info;
-  const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters, writer } = settings;
+  const { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas, deadLetters, writer } = settings;
   const rows: [string, string][] = [
     ['stream', name],
     ['incarnation', incarnation],
@@ -346,6 +354,8 @@ function textOf(info: StreamInfo): string {
     ['max events', maxEvents === null ? 'none' : String(maxEvents)],
     ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],
     ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],
+    ...(keepUnfinished ? ([['unfinished', 'kept']] as [string, string][]) : []),
+    ...(info.retentionHold ? ([['held', retentionHoldText(info.retentionHold)]] as [string, string][]) : []),
     ...Object.entries(schemas).map(([glob, schema]): [string, string] => [
       'schema',
       `${glob} ${stringifyJson(schema)}`,

@@ -355,6 +355,46 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: flotilla_consumer_group_parked_lost_total{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 0x40 stale
+      - series: flotilla_consumer_group_parked_lost_total{job="flotilla",instance="b",stream="orders",group="mail"}
+        values: _x41 1x40
+    alert_rule_test:
+      - { alertname: FlotillaParkedEventsLost, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaParkedEventsLost
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, stream: orders, group: mail }
+            exp_annotations:
+              summary: Consumer group mail of stream orders lost parked events to retention.
+              runbook_url: docs/operations/runbook.md#parked-events-lost
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_retention_held_bytes{job="flotilla",instance="a",stream="jobs",group="ocr"}
+        values: 700x40 800x40
+      - series: flotilla_retention_max_bytes{job="flotilla",instance="a",stream="jobs"}
+        values: 1000x80
+      - series: flotilla_retention_held_bytes{job="flotilla",instance="a",stream="mail",group="send"}
+        values: 4000x40 6000x40
+      - series: flotilla_disk_free_bytes{job="flotilla",instance="a"}
+        values: 5000x80
+    alert_rule_test:
+      - { alertname: FlotillaRetentionHeld, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaRetentionHeld
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, stream: jobs, group: ocr }
+            exp_annotations:
+              summary: Unfinished jobs of stream jobs will soon reach its max-bytes or fill the disk.
+              runbook_url: docs/operations/runbook.md#retention-held
+          - exp_labels: { severity: warning, job: flotilla, stream: mail, group: send }
+            exp_annotations:
+              summary: Unfinished jobs of stream mail will soon reach its max-bytes or fill the disk.
+              runbook_url: docs/operations/runbook.md#retention-held
+
+  - interval: 1m
+    input_series:
       - series: flotilla_scheduled_events_removed_total{job="flotilla",instance="a"}
         values: 0x40 3x40
     alert_rule_test:

@@ -202,12 +202,32 @@ groups:
           summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} has parked events.
           runbook_url: docs/operations/runbook.md#events-parked
 
+      # A failover moves this counter and the next to another node, so they are aggregated before the increase is taken.
       - alert: FlotillaEventsSkipped
-        expr: max without (instance, pod) (increase(flotilla_consumer_group_skipped_total[1h])) > 0
+        expr: increase((max without (instance, pod) (flotilla_consumer_group_skipped_total))[1h:1m]) > 0
         labels: { severity: critical }
         annotations:
           summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} lost events to retention.
           runbook_url: docs/operations/runbook.md#events-skipped
+
+      - alert: FlotillaParkedEventsLost
+        expr: increase((max without (instance, pod) (flotilla_consumer_group_parked_lost_total))[1h:1m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} lost parked events to retention.
+          runbook_url: docs/operations/runbook.md#parked-events-lost
+
+      - alert: FlotillaRetentionHeld
+        expr: >-
+          max without (instance, pod) (
+            flotilla_retention_held_bytes > ignoring (group) 0.75 * flotilla_retention_max_bytes
+            or flotilla_retention_held_bytes > ignoring (stream, group) group_left flotilla_disk_free_bytes
+          )
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Unfinished jobs of stream {{ $labels.stream }} will soon reach its max-bytes or fill the disk.
+          runbook_url: docs/operations/runbook.md#retention-held
 
       - alert: FlotillaScheduledEventsDeleted
         expr: increase(flotilla_scheduled_events_removed_total[1h]) > 0

@@ -60,6 +60,8 @@ export const CONSUMER_LIMITS = {
   backlogWaitMs: 500,
   backlogScrapeMs: 200,
   skipCountMs: 500,
+  /** How long one check of retention searches for unfinished events. Max-bytes is applied after it. */
+  unfinishedSearchMs: 500,
   /** Concurrent log reads for counting, per node. */
   backlogReads: 4,
   /** How long `close()` waits for running handlers by default. */

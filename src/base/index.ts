@@ -32,6 +32,7 @@ export * from './random.js';
 export * from './rate-limit.js';
 export * from './recurring.js';
 export * from './released-wording.js';
+export * from './retention-hold.js';
 export * from './secret-file.js';
 export * from './secrets.js';
 export * from './variables.js';

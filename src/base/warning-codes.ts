@@ -128,7 +128,7 @@ export const WARNINGS = {
   },
   FLOTILLA_LONG_DELAY: {
     cause: "A job was postponed or will be retried at a time after the stream's max-age deletes its event.",
-    remedy: 'Use a shorter delay and call `retryNow()`, or raise max-age.',
+    remedy: 'Use a shorter delay and call `retryNow()`, raise max-age, or set `keepUnfinished`.',
   },
   FLOTILLA_MISSED_EVENTS: {
     cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
@@ -235,7 +235,8 @@ export const WARNINGS = {
   },
   FLOTILLA_SKIPPED_EVENTS: {
     cause: "Within the last seven days, retention deleted events that the worker's consumer group had not handled.",
-    remedy: 'Raise the limits of the stream, and see [Events skipped](../operations/runbook.md#events-skipped).',
+    remedy:
+      'Set `keepUnfinished` or raise the limits of the stream, and see [Events skipped](../operations/runbook.md#events-skipped).',
   },
   FLOTILLA_SLOW_BATCH: {
     cause: 'A batch of a projection has been running for a long time, and later events wait for it.',
@@ -286,6 +287,11 @@ export const WARNINGS = {
   FLOTILLA_UNKNOWN_TAG: {
     cause: 'A typed call selects by a tag that no definition derives.',
     remedy: 'Check the name of the tag.',
+  },
+  FLOTILLA_UNLIMITED_HOLD: {
+    cause:
+      'A stream has `keepUnfinished` but no `maxBytes`, so one unfinished job can keep events until the disk is full.',
+    remedy: 'Set `maxBytes`. See [Keep unfinished jobs](../operations/streams.md#keep-unfinished-jobs).',
   },
   FLOTILLA_UNSECURED_STORE: {
     cause: 'An embedded store has accounts or was secured before, but now serves a port without authentication.',

@@ -1,6 +1,6 @@
 /** The public API of the TypeScript client. */
 
-export type { GroupRateLimit, RecurringPause } from '../base/index.js';
+export type { GroupRateLimit, RecurringPause, RetentionHold, UnfinishedState } from '../base/index.js';
 export {
   type Action,
   type ErrorCode,

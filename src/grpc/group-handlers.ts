@@ -3,15 +3,16 @@ import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import type { GroupSettings } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
-import type {
-  GroupInfo,
-  GroupStart,
-  GroupUseCases,
-  MemberAnswer,
-  MemberRequest,
-  NewGroupSettings,
+import {
+  backlogOf,
+  type GroupInfo,
+  type GroupStart,
+  type GroupUseCases,
+  type MemberAnswer,
+  type MemberRequest,
+  type NewGroupSettings,
+  parkedLossOf,
 } from '../service/index.js';
-import { backlogOf } from '../service/index.js';
 import type { Job } from '../stream/index.js';
 import {
   eventToProto,
@@ -140,6 +141,7 @@ export function groupToProto(group: GroupInfo): proto.Group {
     generation,
     lag,
     ...backlogOf(group),
+    ...parkedLossOf(group),
     paused: group.paused ?? false,
     inFlight,
     failing: group.failing ?? 0,

@@ -18,7 +18,7 @@ import type {
 } from '../service/index.js';
 import { proto } from '../wire/index.js';
 
-const { ViolationPolicy } = proto;
+const { KeepUnfinished, ViolationPolicy } = proto;
 
 /** Implements proto/flotilla/v1/stream_service.proto. */
 export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.StreamServiceDefinition> {
@@ -110,11 +110,15 @@ function streamChangeOf({ stream, settings }: proto.SetStreamRequest): Parameter
 }
 
 /** A value of 0 leaves the setting unchanged. */
-function changesFromProto({ maxEvents, maxBytes, maxAgeMs }: proto.StreamSettings): SettingsChanges {
+function changesFromProto({ maxEvents, maxBytes, maxAgeMs, keepUnfinished }: proto.StreamSettings): SettingsChanges {
+  const { UNSPECIFIED, ON, OFF } = KeepUnfinished;
+  if (![UNSPECIFIED, ON, OFF].includes(keepUnfinished))
+    throw invalidArgument(`settings.keep_unfinished: unknown value ${keepUnfinished}`);
   return {
     ...(maxEvents === 0 ? {} : { maxEvents }),
     ...(maxBytes === 0 ? {} : { maxBytes }),
     ...(maxAgeMs === 0 ? {} : { maxAgeMs }),
+    ...(keepUnfinished === UNSPECIFIED ? {} : { keepUnfinished: keepUnfinished === ON }),
   };
 }
 
@@ -134,14 +138,23 @@ function validationFromProto({
   };
 }
 
-function infoToProto({ settings, validation, firstId, lastId, ...info }: StreamInfo): proto.StreamInfo {
+function infoToProto({
+  settings,
+  validation,
+  firstId,
+  lastId,
+  retentionHold: hold,
+  ...info
+}: StreamInfo): proto.StreamInfo {
   const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND } = settings;
   const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
   const writer = producer === undefined ? undefined : { producer };
   const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
+  const keepUnfinished = settings.keepUnfinished ? KeepUnfinished.ON : KeepUnfinished.UNSPECIFIED;
   return {
     ...info,
-    settings: { maxEvents, maxBytes, maxAgeMs, schemas: [...schemas], violationPolicy, writer },
+    retentionHold: hold && { ...hold, group: hold.group ?? '', eventId: hold.eventId ?? '', state: hold.state ?? '' },
+    settings: { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas: [...schemas], violationPolicy, writer },
     firstId: idToProto(firstId),
     lastId: idToProto(lastId),
   };

@@ -240,6 +240,7 @@ function byStream(metrics: Metrics): readonly { reset(): void }[] {
   return [
     ...[raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag],
     ...[streamBytes, logBeginIndex, firstCounter, metrics.scheduledEvents],
+    ...[metrics.retentionHeldBytes, metrics.retentionMaxBytes],
     ...[metrics.recurringSchedules, metrics.recurringStopped],
   ];
 }
@@ -257,6 +258,10 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
   metrics.logBeginIndex.set(labels, group.begin.index);
   metrics.firstCounter.set(labels, stream.state.ancestry.firstFrom(stream.first.firstCounter));
   metrics.scheduledEvents.set(labels, stream.state.schedule?.pending ?? 0);
+  const { hold } = stream.retention;
+  if (hold !== undefined) metrics.retentionHeldBytes.set({ ...labels, group: hold.group ?? '' }, hold.bytes);
+  const { maxBytes } = stream.state.settings ?? {};
+  if (maxBytes !== undefined) metrics.retentionMaxBytes.set(labels, maxBytes);
   const { recurring } = stream;
   metrics.recurringSchedules.set(labels, recurring.all.length);
   metrics.recurringStopped.set(labels, recurring.all.filter((each) => recurring.stopOf(each) !== undefined).length);
@@ -302,8 +307,8 @@ export function logIgnoredRetention({ state }: Stream, given: StreamSettings, lo
   if (settings === undefined || Object.keys(given).length === 0 || settingsAreEqual(settings, given)) return;
   logger.info(
     { given, inForce: settings },
-    '--max-events, --max-bytes and --max-age apply only when the stream is created and have no effect ' +
-      'now; change retention with flotilla stream set',
+    '--max-events, --max-bytes, --max-age and --keep-unfinished apply only when the stream is created and have ' +
+      'no effect now; change retention with flotilla stream set',
   );
 }
 
@@ -377,5 +382,6 @@ async function mirrorConsumerGroups(
     metrics.parked.set(labels, stats.parked);
     metrics.redelivered.inc(labels, group.redelivered);
     metrics.skipped.inc(labels, stats.skipped);
+    metrics.parkedLost.inc(labels, group.parkedLoss?.count ?? 0);
   }
 }

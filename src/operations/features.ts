@@ -1,4 +1,13 @@
-import { LIMITS, namesGroups, type Permission, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../base/index.js';
+import {
+  LIMITS,
+  namesGroups,
+  type Permission,
+  VERSION_4,
+  VERSION_5,
+  VERSION_6,
+  VERSION_7,
+  VERSION_8,
+} from '../base/index.js';
 import {
   type ConditionTerms,
   conditionNeedsVersion5,
@@ -46,6 +55,11 @@ export interface LimitedGroupRequest {
 }
 
 const HOLD_ON_PARK_ON = 1;
+
+/** A node has a stream's settings in `changes` when it updates them. A client has the protocol's form. */
+export type RetentionRequest = Partial<Record<'settings' | 'changes', { readonly keepUnfinished?: boolean | number }>>;
+
+const KEEP_UNFINISHED_ON = 1;
 
 export interface AccountRequest {
   readonly permissions: readonly Permission[];
@@ -234,6 +248,16 @@ export const FEATURES = {
   // Earlier releases would take too long to apply the progress of that many jobs.
   unloadedJobs: { version: VERSION_7, name: 'leaving the content of waiting jobs in the log' },
   webhookErrorErasure: { version: VERSION_7, name: 'erasing the errors of webhook attempts' },
+
+  // Release 0.7.0
+  /** An older cluster does not have the setting, so turning it off needs nothing. */
+  keepUnfinished: {
+    version: VERSION_8,
+    name: 'a stream with keepUnfinished',
+    usedBy: ({ settings, changes = settings }: RetentionRequest) =>
+      changes?.keepUnfinished === true || changes?.keepUnfinished === KEEP_UNFINISHED_ON,
+  },
+  lostParked: { version: VERSION_8, name: 'recording the parked events that retention deletes' },
 } as const satisfies Record<string, Feature>;
 
 /** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */

@@ -880,6 +880,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
+    requires: [FEATURES.keepUnfinished],
     audit: true,
   },
   listStreams: {
@@ -904,6 +905,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'write',
+    requires: [FEATURES.keepUnfinished],
     audit: true,
   },
   /** Not a field of `setStream`, because an older node would ignore the field and make the change. */
@@ -915,7 +917,7 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.retentionPreview],
+    requires: [FEATURES.retentionPreview, FEATURES.keepUnfinished],
   },
   deleteStream: {
     rpc: 'StreamService/DeleteStream',
@@ -934,6 +936,13 @@ export const OPERATIONS = {
   },
   getReplicaLag: {
     relayName: 'streams.replicas',
+    permission: 'read',
+    runsOn: 'stream-leader',
+    effect: 'read',
+    growsWithHistory: false,
+  },
+  getRetentionHold: {
+    relayName: 'streams.retentionHold',
     permission: 'read',
     runsOn: 'stream-leader',
     effect: 'read',

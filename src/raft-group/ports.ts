@@ -84,6 +84,8 @@ export interface GroupLog {
    * log fits. After a truncation, the result may exceed the limit by the size of one short read.
    */
   indexOfBytes(maxBytes: number): Promise<LogIndex | undefined>;
+  /** The size of the persisted event records from a retained record on. */
+  eventBytesFrom(index: LogIndex): Promise<number>;
   /** The total size of the stored records. */
   readonly storedBytes: number;
   /**

@@ -26,7 +26,7 @@ export {
 export { addMember, type MembersView, transferAndWait } from './cluster/members.js';
 export type { StatusEvent } from './cluster/status-events.js';
 export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
-export { backlogOf } from './consumers/group-info.js';
+export { backlogOf, parkedLossOf } from './consumers/group-info.js';
 export type * from './consumers/group-member.js';
 export type * from './consumers/groups.js';
 export type * from './consumers/member-messages.js';

@@ -38,6 +38,7 @@ const CHANNELS = 0x6368616e;
 const SNAPSHOT_SAVES = 0x736e6170;
 const STALE_FILES = 0x7374616c;
 const ERASURES = 0x65726173;
+const HOLDS = 0x401d;
 /** The share of runs that have erasures. */
 const ERASURE_SHARE = 0.25;
 
@@ -90,7 +91,9 @@ export class Simulation {
     });
     const { cluster } = this;
     this.clients = new Clients(cluster);
-    const operators = new Operators(cluster, { busy: spares > 0, gapMsMax: storm ? 200 : 500, membersMin: founders });
+    const holds = bug === undefined && seed % 3 === 1 ? seededRandom(seed ^ HOLDS) : undefined;
+    const gapMsMax = storm ? 200 : 500;
+    const operators = new Operators(cluster, { busy: spares > 0, gapMsMax, membersMin: founders, holds });
     const faults = {
       cluster,
       clients: this.clients,
@@ -256,7 +259,7 @@ export class Simulation {
     if (leader === undefined || stream === undefined) return false;
     const { first } = stream;
     const { settings } = stream.state;
-    if (settings?.maxAgeMs === undefined) return true;
+    if (settings?.maxAgeMs === undefined || (settings.keepUnfinished && stream.retention.hold)) return true;
     const isKept = (record: LogRecord): boolean =>
       record.kind === 'events' && record.firstCounter + record.eventCount > first.firstCounter;
     const oldest = leader.records.find(isKept);

@@ -8,6 +8,8 @@ export function emptyStats() {
     truncations: 0,
     /** Committed records that advanced the start of the log. */
     retentions: 0,
+    /** Those of them that `keepUnfinished` allowed. */
+    finishedRetentions: 0,
     /** Log compactions on a replica. */
     cuts: 0,
     /** Snapshots that followers installed. */

@@ -1,15 +1,20 @@
-import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold } from '../base/index.js';
+import { formatEventId } from '../event/index.js';
 import {
   changedSettings,
-  type LogBegin,
+  hasRetention,
+  type LogBeginContent,
+  type RemovalBasis,
   type SettingsChanges,
   type StreamMachine,
   type StreamSettings,
   settingsCommand,
 } from '../machine/stream/index.js';
+import { FEATURES } from '../operations/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, indexFrom } from './base/stream-group.js';
+import type { UnfinishedEvent, UnfinishedEvents } from './consumers/unfinished-events.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';
 
 /** The applied position at the start of a check. */
@@ -23,7 +28,8 @@ interface Removal {
   firstToKeep(wanted: number): Promise<number>;
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
-  removeBefore(begin: LogBegin): Promise<void>;
+  readonly unfinished: Pick<UnfinishedEvents, 'find'>;
+  removeBefore(begin: LogBeginContent, basis: RemovalBasis): Promise<void>;
 }
 
 /** The events that a change of limits would delete, from `firstCounter` to `lastCounter`. */
@@ -35,6 +41,8 @@ interface PlannedRemoval {
   readonly deferredEvents: number;
   readonly retainedEvents: number;
 }
+
+const VERSION_POLL_MS = 100;
 
 /**
  * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
@@ -55,6 +63,7 @@ export class Retention {
   private checkedMs = Number.NEGATIVE_INFINITY;
   /** When the oldest retained event expires, or a failed check is retried. */
   private nextCheckMs = Number.POSITIVE_INFINITY;
+  private lastHold: RetentionHold | undefined;
 
   constructor(options: Omit<StreamOptions, 'random'>, removal: Removal) {
     this.options = options;
@@ -70,6 +79,13 @@ export class Retention {
     this.deadline.set(dueMs);
   }
 
+  /** What `keepUnfinished` keeps beyond the other limits or half of max-bytes, as of this leader's last check. */
+  get hold(): RetentionHold | undefined {
+    const { settings } = this.state;
+    const applies = this.options.group.role === 'leader' && settings?.keepUnfinished && hasRetention(settings);
+    return applies ? this.lastHold : undefined;
+  }
+
   stop(): void {
     this.deadline.cancel();
   }
@@ -83,11 +99,20 @@ export class Retention {
     const { appliedIndex, nextCounter, settings, ancestry } = this.state;
     const { firstCounter } = firstOf(group);
     const current = new Map(Object.entries(settings ?? {}));
-    const limits = Object.entries(changedSettings(settings, changes));
-    const changed = Object.fromEntries(limits.filter(([name, limit]) => limit !== current.get(name)));
+    const { keepUnfinished, ...limits } = changedSettings(settings, changes);
+    const endsHold = settings?.keepUnfinished === true && !keepUnfinished;
+    const changed: StreamSettings = Object.fromEntries(
+      Object.entries(limits).filter(([name, limit]) => endsHold || limit !== current.get(name)),
+    );
+    const applied = { index: appliedIndex, nextCounter };
     // An unconfirmed clock only postpones expiry, so those events count too.
     const nowMs = group.time.now()?.latestMs ?? clock.utcMs();
-    const wanted = await this.firstToKeep(changed, { index: appliedIndex, nextCounter }, () => nowMs);
+    let wanted = await this.firstToKeep(changed, applied, () => nowMs);
+    if (keepUnfinished && wanted > firstCounter) {
+      const found =
+        this.state.groups.size > 0 && (await this.removal.unfinished.find(wanted, Number.POSITIVE_INFINITY));
+      wanted = Math.max(found ? found.finishedBefore : 1, await this.firstByBytes(changed.maxBytes, applied));
+    }
     const firstKept = Math.max(firstCounter, wanted);
     return {
       firstCounter: ancestry.firstFrom(firstCounter),
@@ -120,7 +145,7 @@ export class Retention {
   }
 
   private async check(): Promise<void> {
-    const { group, clock, streamObserver, onFatal } = this.options;
+    const { group, clock } = this.options;
     this.dueMs = Number.POSITIVE_INFINITY;
     if (group.role !== 'leader' || this.isChecking) return;
     this.isChecking = true;
@@ -130,52 +155,95 @@ export class Retention {
     try {
       await this.enforce();
     } catch (error) {
-      if (!(error instanceof FlotillaError)) onFatal(error);
-      else if (!EXPECTED.has(error.code)) streamObserver?.retentionFailed(error);
-      this.nextCheckMs = clock.nowMs() + LIMITS.retentionRetryMs;
+      this.failed(error);
     }
     this.isChecking = false;
     this.onTurn();
   }
 
+  private failed(error: unknown): void {
+    const { clock, streamObserver, onFatal } = this.options;
+    if (!(error instanceof FlotillaError)) onFatal(error);
+    else if (!EXPECTED.has(error.code)) streamObserver?.retentionFailed(error);
+    this.nextCheckMs = clock.nowMs() + LIMITS.retentionRetryMs;
+  }
+
   private async enforce(): Promise<void> {
-    const { group, clock, initialSettings } = this.options;
+    const { group, clock, initialSettings, activeVersion } = this.options;
     if (!group.isEstablishedLeader) return;
     const { appliedIndex, nextCounter, settings, ancestry } = this.state;
     if (settings === undefined) {
       if (initialSettings === undefined) return;
       const { validation, ...changes } = initialSettings;
-      await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
+      if (changes.keepUnfinished && !activeVersion.has(FEATURES.keepUnfinished))
+        this.nextCheckMs = clock.nowMs() + VERSION_POLL_MS;
+      else await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
       return;
     }
     const applied = { index: appliedIndex, nextCounter };
+    const basis = { term: group.term, index: appliedIndex };
     const wanted = await this.firstToKeep(settings, applied, (maxAgeMs) => group.time.reachedMs(maxAgeMs));
+    const finished = settings.keepUnfinished ? await this.finishedBefore(wanted, settings, applied) : undefined;
+    const unheld =
+      finished === undefined ? wanted : Math.max(finished, await this.firstByBytes(settings.maxBytes, applied));
     const hold = this.options.backupHold?.();
-    const allowed = await this.heldForBackup(wanted, hold, applied);
+    const allowed = await this.heldForBackup(Math.min(wanted, unheld), hold, applied);
     const firstCounter = ancestry.lowestStart(await this.removal.firstToKeep(allowed));
     if (firstCounter > firstOf(group).firstCounter) {
       const keepsNone = ancestry.firstFrom(firstCounter) >= applied.nextCounter;
       const index = keepsNone ? applied.index : await this.indexBefore(firstCounter);
       // The backup also needs the records without events that follow its last event.
       const limit = hold !== undefined && firstCounter <= this.firstAfter(hold) ? hold.index : applied.index;
+      const isProved = finished !== undefined && finished > firstOf(group).firstCounter;
+      const begin = { firstCounter, finishedBefore: isProved ? Math.min(finished, firstCounter) : undefined };
       if (index !== undefined)
-        await this.removal.removeBefore({ firstCounter, index: logIndex(Math.min(index, limit)) });
+        await this.removal.removeBefore({ ...begin, index: logIndex(Math.min(index, limit)) }, basis);
       if (firstCounter < allowed && firstOf(group).firstCounter >= firstCounter) this.nextCheckMs = clock.nowMs();
     }
     const { maxAgeMs } = this.state.settings ?? {};
-    // No timer is needed if a pending scheduled event is holding back retention. Its release or cancellation appends a
+    // No timer is needed if a pending scheduled event or an unfinished job is holding back retention. Its end appends a
     // record, which triggers the next check.
     if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
+  }
+
+  /** Returns a counter before which no event is unfinished, and notes the hold. If the search fails, all events stay. */
+  private async finishedBefore(wanted: number, { maxBytes }: StreamSettings, applied: Applied): Promise<number> {
+    const { group, clock } = this.options;
+    const { firstCounter } = firstOf(group);
+    // A hold must be visible before max-bytes ends it, even if no other limit is reached.
+    const end = Math.max(wanted, await this.firstByBytes(maxBytes && Math.ceil(maxBytes / 2), applied));
+    if (this.state.groups.size === 0) {
+      this.lastHold = end > firstCounter ? await this.holdFrom(firstCounter, undefined) : undefined;
+      return firstCounter;
+    }
+    try {
+      const { finishedBefore, oldest } = await this.removal.unfinished.find(end);
+      if (oldest === undefined && finishedBefore < end) this.nextCheckMs = clock.nowMs();
+      else this.lastHold = oldest && (await this.holdFrom(oldest.counter, oldest));
+      return finishedBefore;
+    } catch (error) {
+      this.failed(error);
+      return firstCounter;
+    }
+  }
+
+  private async holdFrom(first: number, oldest: UnfinishedEvent | undefined): Promise<RetentionHold> {
+    const { group, stored } = this.options;
+    const index = await indexFrom(group, first);
+    const bytes = index === undefined ? 0 : await stored.eventBytesFrom(index);
+    const events = this.state.ancestry.count(first, this.state.lastCounter);
+    if (oldest === undefined) return { group: null, eventId: null, state: null, events, bytes };
+    return { group: oldest.group, eventId: formatEventId(oldest.id), state: oldest.state, events, bytes };
   }
 
   /** Lowers the first retained counter to the end of the backup, as far as the hold's limit allows. */
   private async heldForBackup(wanted: number, hold: BackupHold | undefined, applied: Applied): Promise<number> {
     if (hold === undefined || wanted <= this.firstAfter(hold)) return wanted;
     const { clock, retentionCheckMs = LIMITS.retentionCheckMs } = this.options;
-    const withinLimit = await this.firstToKeep({ maxBytes: hold.maxBytes }, applied, () => undefined);
+    const withinLimit = await this.firstByBytes(hold.maxBytes, applied);
     if (withinLimit >= wanted) return wanted;
     // An upload appends nothing to this log, so only a timer notices it.
-    this.nextCheckMs = clock.nowMs() + retentionCheckMs;
+    this.nextCheckMs = Math.min(this.nextCheckMs, clock.nowMs() + retentionCheckMs);
     return Math.max(this.firstAfter(hold), withinLimit);
   }
 
@@ -188,17 +256,17 @@ export class Retention {
     applied: Applied,
     reachedMs: (maxAgeMs: number) => number | undefined,
   ): Promise<number> {
-    const { stored } = this.options;
     const { ancestry } = this.state;
-    let first = 1;
-    if (maxEvents !== undefined) first = ancestry.firstOfLast(maxEvents, applied.nextCounter);
-    if (maxBytes !== undefined) {
-      const index = await stored.indexOfBytes(maxBytes);
-      if (index !== undefined) first = Math.max(first, await this.counterAt(index, applied));
-    }
+    let first = await this.firstByBytes(maxBytes, applied);
+    if (maxEvents !== undefined) first = Math.max(first, ancestry.firstOfLast(maxEvents, applied.nextCounter));
     if (maxAgeMs !== undefined)
       first = Math.max(first, await this.firstByAge(maxAgeMs, reachedMs(maxAgeMs), applied.index));
     return ancestry.lowestStart(Math.min(first, applied.nextCounter));
+  }
+
+  private async firstByBytes(maxBytes: number | undefined, applied: Applied): Promise<number> {
+    const index = maxBytes === undefined ? undefined : await this.options.stored.indexOfBytes(maxBytes);
+    return index === undefined ? 1 : this.state.ancestry.lowestStart(await this.counterAt(index, applied));
   }
 
   /**
@@ -246,12 +314,13 @@ export class Retention {
         : this.state.appendedByMs(oldest) + maxAgeMs + 1 - reachedMs;
     // Clocks that disagree may converge soon, which makes the confirmed time jump forward.
     const maxMs = time.verdict.kind === 'agreed' ? LIMITS.retentionAgeMs : LIMITS.retentionRetryMs;
-    this.nextCheckMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), maxMs);
+    this.nextCheckMs = Math.min(this.nextCheckMs, clock.nowMs() + Math.min(Math.max(intervalMs, inMs), maxMs));
   }
 }
 
 /** Errors that are expected during elections and other concurrent changes. */
 const EXPECTED: ReadonlySet<string> = new Set([
+  'CONDITION_FAILED',
   'NOT_LEADER',
   'OUTCOME_UNKNOWN',
   'POSITION_REMOVED',

@@ -97,7 +97,7 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<Retention, 'preview'>;
+  readonly retention: Pick<Retention, 'preview' | 'hold'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
@@ -158,9 +158,10 @@ export class Stream {
     const retention = new Retention(options, {
       firstToKeep: async (wanted) => await consumers.firstToKeep(await scheduler.firstToKeep(wanted)),
       oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
-      removeBefore: async (begin) => {
+      unfinished: consumers.unfinished,
+      removeBefore: async (begin, basis) => {
         await this.projectionMonitor.recordIdle(begin.firstCounter);
-        await consumers.removing(begin.firstCounter, () => group.execute(logBeginCommand(group.self, begin)));
+        await consumers.removing(begin, () => group.execute(logBeginCommand(group.self, begin, basis)));
       },
     });
     this.retention = retention;
@@ -299,7 +300,15 @@ export class Stream {
   async changeSettings(changes: SettingsChanges, validation?: ValidationChanges): Promise<void> {
     checkSettingsChanges(changes);
     if (validation !== undefined) await this.checkValidation(validation);
-    await this.group.execute(settingsCommand(this.group.self, { changes, validation, onlyFirst: false }));
+    const { activeVersion, initialSettings } = this.options;
+    const { keepUnfinished, ...limits } = changes;
+    const { settings } = this.state;
+    // The initial setting waits for its cluster version, and is ignored once the stream has other settings.
+    if (settings === undefined && initialSettings?.keepUnfinished && keepUnfinished === undefined)
+      throw new FlotillaError('NOT_READY', 'the stream has no settings yet; nothing was changed: try again');
+    const isSupported = activeVersion.has(FEATURES.keepUnfinished) || keepUnfinished || settings?.keepUnfinished;
+    const command = { changes: isSupported ? changes : limits, validation, onlyFirst: false };
+    await this.group.execute(settingsCommand(this.group.self, command));
   }
 
   async checkValidation(validation: ValidationChanges): Promise<void> {

@@ -61,10 +61,11 @@ export function registerMetrics(registry: Registry, ownsProcess: boolean) {
     ...raftMetrics(instruments),
     ...trafficMetrics(instruments),
     ...storageMetrics(instruments),
+    ...retentionMetrics(instruments),
     ...indexMetrics(instruments),
     ...peerMetrics(instruments),
     ...budgetMetrics(instruments),
-    consumerGroups: consumerGroupMetrics(instruments),
+    consumerGroups: { ...consumerGroupGauges(instruments), ...consumerGroupCounters(instruments) },
     projections: projectionMetrics(instruments),
     backup: backupMetrics(instruments),
     certificateExpiry: instruments.gauge(
@@ -186,6 +187,21 @@ function indexMetrics({ counter, gauge }: Instruments) {
   };
 }
 
+function retentionMetrics({ counter, gaugeByGroup, gaugeByStream }: Instruments) {
+  return {
+    firstCounter: gaugeByStream(
+      'flotilla_stream_first_event',
+      'Counter of the first retained event, or of the next event if the stream is empty.',
+    ),
+    eventsRemoved: counter('flotilla_events_removed_total', 'Events deleted by retention since this node started.'),
+    retentionHeldBytes: gaugeByGroup(
+      'flotilla_retention_held_bytes',
+      "Leader only: size of the events that keepUnfinished keeps for a consumer group's oldest unfinished job.",
+    ),
+    retentionMaxBytes: gaugeByStream('flotilla_retention_max_bytes', "The stream's max-bytes, if it has one."),
+  };
+}
+
 function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Instruments) {
   return {
     persistSeconds: histogram(
@@ -211,11 +227,6 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     logBytes: gauge('flotilla_log_bytes', 'Size of the log records on this node, across all streams.'),
     streamBytes: gaugeByStream('flotilla_stream_log_bytes', "Size of the stream's log records on this node."),
     logBeginIndex: gaugeByStream('flotilla_log_begin_index', 'Log index up to which this node has truncated its log.'),
-    firstCounter: gaugeByStream(
-      'flotilla_stream_first_event',
-      'Counter of the first retained event, or of the next event if the stream is empty.',
-    ),
-    eventsRemoved: counter('flotilla_events_removed_total', 'Events deleted by retention since this node started.'),
     scheduledEvents: gaugeByStream('flotilla_scheduled_events', 'Scheduled events that are not yet due.'),
     scheduledRemoved: counter(
       'flotilla_scheduled_events_removed_total',
@@ -246,7 +257,7 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
   };
 }
 
-function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
+function consumerGroupGauges({ gaugeByGroup }: Instruments) {
   return {
     lag: gaugeByGroup(
       'flotilla_consumer_group_lag_events',
@@ -297,6 +308,11 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
       'flotilla_consumer_group_parked_events',
       'Leader only: parked events that have not been replayed or dropped.',
     ),
+  };
+}
+
+function consumerGroupCounters({ counterByGroup }: Instruments) {
+  return {
     redelivered: counterByGroup(
       'flotilla_consumer_group_redelivered_total',
       'Leader only: failed delivery attempts that led to a redelivery.',
@@ -304,6 +320,10 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
     skipped: counterByGroup(
       'flotilla_consumer_group_skipped_total',
       'Leader only: events deleted by retention before the consumer group settled them.',
+    ),
+    parkedLost: counterByGroup(
+      'flotilla_consumer_group_parked_lost_total',
+      'Leader only: parked events that retention has deleted.',
     ),
   };
 }

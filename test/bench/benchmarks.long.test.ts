@@ -180,6 +180,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assertFigures(rows, { ms: 20 });
   },
 
+  async 'job-retention'() {
+    const rows = await rowsOf('job-retention --jobs 1000 --pairs 1 --leaders 1');
+    assert.deepEqual([rows[0].keepUnfinished, rows[0].unfinished], [true, 0]);
+    assert.ok(rows.at(-1).median > 0);
+  },
+
   async groups() {
     const rows = await rowsOf('groups --events 500 --rounds 1 --warm-up-rounds 1');
     const round = [

@@ -40,6 +40,7 @@ exports:
     http-port?: [ string, "true", { Array<0>: string } ]
     initial-admin-password?: [ string, "true", { Array<0>: string } ]
     insecure?: [ string, "true", { Array<0>: string } ]
+    keep-unfinished?: [ string, "true", { Array<0>: string } ]
     log-dest?: [ string, "true", { Array<0>: string } ]
     log?: [ string, "true", { Array<0>: string } ]
     max-age?: [ string, "true", { Array<0>: string } ]
@@ -158,6 +159,7 @@ exports:
         lag: Gauge,
         missed: Gauge,
         parked: Gauge,
+        parkedLost: Counter,
         postponed: Gauge,
         redelivered: Counter,
         skipped: Counter,
@@ -373,6 +375,8 @@ exports:
       }
     replicaQuarantines: Counter
     replicationLag: Gauge
+    retentionHeldBytes: Gauge
+    retentionMaxBytes: Gauge
     scheduledEvents: Gauge
     scheduledRemoved: Counter
     scrubbedBytes: Counter
@@ -412,6 +416,7 @@ exports:
       '"http-port"',
       '"initial-admin-password"',
       '"insecure"',
+      '"keep-unfinished"',
       '"log-dest"',
       '"log"',
       '"max-age"',
@@ -479,6 +484,7 @@ exports:
         '"http-port"',
         '"initial-admin-password"',
         '"insecure"',
+        '"keep-unfinished"',
         '"log-dest"',
         '"log"',
         '"max-age"',
@@ -604,6 +610,7 @@ exports:
                 lag: Gauge,
                 missed: Gauge,
                 parked: Gauge,
+                parkedLost: Counter,
                 postponed: Gauge,
                 redelivered: Counter,
                 skipped: Counter,
@@ -819,6 +826,8 @@ exports:
               },
             replicaQuarantines: Counter,
             replicationLag: Gauge,
+            retentionHeldBytes: Gauge,
+            retentionMaxBytes: Gauge,
             scheduledEvents: Gauge,
             scheduledRemoved: Counter,
             scrubbedBytes: Counter,
@@ -863,6 +872,7 @@ exports:
             '"http-port"',
             '"initial-admin-password"',
             '"insecure"',
+            '"keep-unfinished"',
             '"log-dest"',
             '"log"',
             '"max-age"',
@@ -949,6 +959,7 @@ exports:
             '"http-port"',
             '"initial-admin-password"',
             '"insecure"',
+            '"keep-unfinished"',
             '"log-dest"',
             '"log"',
             '"max-age"',
@@ -1084,6 +1095,7 @@ exports:
                 lag: Gauge,
                 missed: Gauge,
                 parked: Gauge,
+                parkedLost: Counter,
                 postponed: Gauge,
                 redelivered: Counter,
                 skipped: Counter,
@@ -1299,6 +1311,8 @@ exports:
               },
             replicaQuarantines: Counter,
             replicationLag: Gauge,
+            retentionHeldBytes: Gauge,
+            retentionMaxBytes: Gauge,
             scheduledEvents: Gauge,
             scheduledRemoved: Counter,
             scrubbedBytes: Counter,
@@ -1565,6 +1579,7 @@ exports:
   flotilla/client type Replica: $Replica
   flotilla/client type ReplicaPurge: $ReplicaPurge
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
+  flotilla/client type RetentionHold: $RetentionHold
   flotilla/client type RetentionPreview: $RetentionPreview
   flotilla/client type Retry: $Retry
   flotilla/client type RetryOptions: $RetryOptions
@@ -1603,6 +1618,7 @@ exports:
   flotilla/client type TypedEventInput: generic
   flotilla/client type TypedEvents: $TypedEvents
   flotilla/client type TypedProducer: $TypedProducer
+  flotilla/client type UnfinishedState: $UnfinishedState
   flotilla/client type UnparkOptions: $UnparkOptions
   flotilla/client type UntimedEventJson: $UntimedEventJson
   flotilla/client type Upcast:
@@ -2414,6 +2430,7 @@ types:
         http-port?: [ string, "true", { Array<0>: string } ],
         initial-admin-password?: [ string, "true", { Array<0>: string } ],
         insecure?: [ string, "true", { Array<0>: string } ],
+        keep-unfinished?: [ string, "true", { Array<0>: string } ],
         log-dest?: [ string, "true", { Array<0>: string } ],
         log?: [ string, "true", { Array<0>: string } ],
         max-age?: [ string, "true", { Array<0>: string } ],
@@ -3010,6 +3027,7 @@ types:
             arg1?:
               {
                 deadLetters?: boolean,
+                keepUnfinished?: boolean,
                 maxAgeMs?: [ "null", number ],
                 maxBytes?: [ "null", number ],
                 maxEvents?: [ "null", number ],
@@ -3303,10 +3321,12 @@ types:
     order: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: { Array<0>: $OrderKey }
     parked: number
+    parkedLost: number
     paused: boolean
     postponed: number
     rateLimit?: $GroupRateLimit
     redelivered: number
+    releasedKeys: number
     skipped: number
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
@@ -3941,6 +3961,7 @@ types:
     stream: string
   $NewStreamOptions:
     deadLetters?: boolean
+    keepUnfinished?: boolean
     maxAgeMs?: [ "null", number ]
     maxBytes?: [ "null", number ]
     maxEvents?: [ "null", number ]
@@ -4064,6 +4085,7 @@ types:
         http-port?: [ number, string, boolean, { Array<0>: string } ],
         initial-admin-password?: [ number, string, boolean, { Array<0>: string } ],
         insecure?: [ number, string, boolean, { Array<0>: string } ],
+        keep-unfinished?: [ number, string, boolean, { Array<0>: string } ],
         log-dest?: [ number, string, boolean, { Array<0>: string } ],
         log?: [ number, string, boolean, { Array<0>: string } ],
         max-age?: [ number, string, boolean, { Array<0>: string } ],
@@ -4830,6 +4852,12 @@ types:
     actor: number
     dataDir: string
     stream: [ number, string ]
+  $RetentionHold:
+    bytes: number
+    eventId: [ "null", string ]
+    events: number
+    group: [ "null", string ]
+    state: [ '"missed"', '"parked"', '"replaying"', '"unsettled"', "null" ]
   $RetentionPreview:
     deferredEvents: number
     deletedEvents: number
@@ -5153,6 +5181,7 @@ types:
     validation?: { deadLetters?: boolean, schemas?: { Array<0>: $EventSchema_2 }, writer?: string }
   $StreamChanges:
     deadLetters?: boolean
+    keepUnfinished?: boolean
     maxAgeMs?: [ "null", number ]
     maxBytes?: [ "null", number ]
     maxEvents?: [ "null", number ]
@@ -5168,6 +5197,7 @@ types:
     name: string
     nextCounter: number
     replicas: { Array<0>: $Replica }
+    retentionHold?: $RetentionHold
     settings: $StreamSettings
     snapshots?: { bytes: number, maxBytes: [ "null", number ] }
     storedBytes: number
@@ -5205,12 +5235,14 @@ types:
     to: { Array<0>: number }
   $StreamSettings:
     deadLetters: boolean
+    keepUnfinished: boolean
     maxAgeMs: [ "null", number ]
     maxBytes: [ "null", number ]
     maxEvents: [ "null", number ]
     schemas: { "[key]": $EventSchema }
     writer: [ "null", string ]
   $StreamSettings_2:
+    keepUnfinished?: boolean
     maxAgeMs?: number
     maxBytes?: number
     maxEvents?: number
@@ -5472,6 +5504,7 @@ types:
             arg1?:
               {
                 deadLetters?: boolean,
+                keepUnfinished?: boolean,
                 maxAgeMs?: [ "null", number ],
                 maxBytes?: [ "null", number ],
                 maxEvents?: [ "null", number ],
@@ -5908,6 +5941,7 @@ types:
     groups?: { Array<0>: string }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
+  $UnfinishedState: [ '"missed"', '"parked"', '"replaying"', '"unsettled"' ]
   $UnparkOptions:
     dryRun?: boolean
     glob?: [ string, { Array<0>: string } ]
@@ -6004,9 +6038,11 @@ types:
                     order: [ '"all"', '"namespace"', '"none"' ],
                     orderBy?: { Array<0>: $OrderKey },
                     parked: number,
+                    parkedLost: number,
                     paused: boolean,
                     pausedFor: string,
                     redelivered: number,
+                    releasedKeys: number,
                     secret: string,
                     skipped: number,
                     subtree?: { Array<0>: string },
@@ -6096,9 +6132,11 @@ types:
     order: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: { Array<0>: $OrderKey }
     parked: number
+    parkedLost: number
     paused: boolean
     pausedFor: string
     redelivered: number
+    releasedKeys: number
     skipped: number
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }

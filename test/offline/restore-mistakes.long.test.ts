@@ -13,6 +13,7 @@ import {
   restoreInto,
 } from '../../src/offline/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
+import { idAt } from '../support/ids.js';
 import { filesHolding, newMarker } from '../support/stored-markers.js';
 import { until } from '../support/until.js';
 import { catchUp, copyAsSurvivor } from './ancestry-fixture.js';
@@ -69,6 +70,23 @@ test('a restore reports what retention had deleted, and --no-retention brings it
   const { damages, lastCounter, restored } = JSON.parse(await restore('--dry-run', '--json'));
   assert.deepEqual([damages, lastCounter, restored.readableEvents, restored.deletedEvents], [[], 101, 11, 90]);
   assert.equal(existsSync(dataDir), false);
+});
+
+test('a restored stream keeps its unfinished jobs', async (t) => {
+  const { node, client, backup, dataDir, restore } = await setUp(t);
+  await client.setStream({ maxEvents: 10, maxBytes: 2 ** 30, keepUnfinished: true });
+  await write(client, ...HUNDRED);
+  await client.group('ocr', { start: { after: await idAt(client, 50) } }).create();
+  await until('retention has run', async () => (await client.stream()).events === 50);
+  await backUp(node, backup);
+  const folder = join(backup, readdirSync(backup).find((name) => name.startsWith('default@')) ?? '');
+  await outputOf(['restore', folder, '-H', node.address, '--into', 'copy']);
+  assert.doesNotMatch(await restore(), /will remove/);
+  for (const restored of [node.client({ stream: 'copy' }), (await runNode(t, dataDir)).client()]) {
+    await until('retention has run', async () => (await restored.stream()).retentionHold?.events === 50);
+    assert.deepEqual(await textsOf(restored), HUNDRED.slice(50));
+    assert.equal((await restored.group('ocr').info()).skipped, 0);
+  }
 });
 
 test('a restore without retention names the consumer groups that skipped events', async (t) => {

@@ -206,7 +206,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   CreateStreamRequest: { target: 'stream', unrestricted: 'replicas settings' },
   SetStreamRequest: { target: 'stream', unrestricted: 'settings' },
   PreviewRetentionRequest: { target: 'stream', unrestricted: 'settings' },
-  StreamSettings: { unrestricted: 'max_events max_bytes max_age_ms schemas violation_policy writer' },
+  StreamSettings: { unrestricted: 'max_events max_bytes max_age_ms keep_unfinished schemas violation_policy writer' },
   EventSchema: { unrestricted: 'glob schema' },
   StreamWriter: { unrestricted: 'producer' },
   ListStreamsRequest: { narrows: 'limit after' },

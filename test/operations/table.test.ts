@@ -19,7 +19,7 @@ const PERMISSIONS = {
   monitor: 'getActivity getBackupStatus getDiagnostics getDiskUsage getNodeReport getStatus surveyBackup',
   'append, scoped': `append appendToImport cancelScheduled findReceipt listImports openProducer produce publish
     changeRecurring deleteRecurring pauseRecurring resumeRecurring setRecurring triggerRecurring`,
-  read: 'getChannel getReplicaLag getStream listChannels',
+  read: 'getChannel getReplicaLag getRetentionHold getStream listChannels',
   'read, any group': 'listStreams',
   'read, scoped': `getEvent getProjection getScheduled listDefinitions listNamespaces listProjections listScheduled read
     listImportRanges sampleTags saveSnapshot trace getRecurring listRecurring`,

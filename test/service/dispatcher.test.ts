@@ -233,7 +233,7 @@ test('an operation is rejected before routing until its required cluster version
     refused: [{ isPostponed: true }],
     permissions: [{ actions: ['erase'] }],
     filter: { tags: ['a'] },
-    settings: { filter: { tags: ['a'] } },
+    settings: { filter: { tags: ['a'] }, keepUnfinished: true },
     body: packBody([{ namespace: '/a', data: new Uint8Array(), tags: ['a'] }]),
   };
   const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);

@@ -44,6 +44,7 @@ const SHARES: Partial<Record<keyof SimulationStats, number>> = {
   purges: 0.15,
   recordsRead: 0.9,
   retentions: 0.6,
+  finishedRetentions: 0.03,
   cuts: 0.6,
   snapshots: 0.25,
   quiesced: 0.3,

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact';
 import type { Group, Webhook } from '../api/types.js';
+import { Banner } from '../ui/feedback.js';
 import { formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.js';
 import { Badge, Stat, Status } from '../ui/layout.js';
 import type { Column } from '../ui/table.js';
@@ -27,18 +28,31 @@ export const PROGRESS_COLUMNS: readonly Column<Progress>[] = [
 ];
 
 export function ProgressStats({ progress }: { progress: Progress }): VNode {
-  const { acknowledged, redelivered, parked, skipped } = progress;
+  const { acknowledged, redelivered, parked, skipped, parkedLost, releasedKeys } = progress;
   return (
-    <div class="stats">
-      <Stat
-        label="Backlog"
-        value={backlogOf(progress)}
-        note={progress.backlogComplete ? 'events to process' : 'still counting'}
-      />
-      <Stat label="Oldest" value={oldestOf(progress)} note="unprocessed event" />
-      <Stat label="Acknowledged" value={formatCount(acknowledged)} note={`${formatCount(redelivered)} redelivered`} />
-      <Stat label="Parked" value={formatCount(parked)} note={`${formatCount(skipped)} lost to retention`} />
-    </div>
+    <>
+      {parkedLost > 0 && (
+        <Banner tone="warning">
+          Retention has deleted {plural(parkedLost, 'parked event')}
+          {releasedKeys > 0 && `, which released ${plural(releasedKeys, 'held ordering key')}`}. To prevent this, keep
+          unfinished jobs in the stream's retention settings.
+        </Banner>
+      )}
+      <div class="stats">
+        <Stat
+          label="Backlog"
+          value={backlogOf(progress)}
+          note={progress.backlogComplete ? 'events to process' : 'still counting'}
+        />
+        <Stat label="Oldest" value={oldestOf(progress)} note="unprocessed event" />
+        <Stat label="Acknowledged" value={formatCount(acknowledged)} note={`${formatCount(redelivered)} redelivered`} />
+        <Stat
+          label="Parked"
+          value={formatCount(parked)}
+          note={`${formatCount(skipped + parkedLost)} lost to retention`}
+        />
+      </div>
+    </>
   );
 }
 

@@ -1514,6 +1514,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
+                    keepUnfinished?: boolean;
                     deadLetters?: boolean;
                     writer?: string | null;
                 };
@@ -1569,6 +1570,7 @@ export interface operations {
                             maxEvents: number | null;
                             maxBytes: number | null;
                             maxAgeMs: number | null;
+                            keepUnfinished: boolean;
                             schemas: {
                                 [key: string]: unknown;
                             };
@@ -1590,6 +1592,13 @@ export interface operations {
                         snapshots?: {
                             bytes: number;
                             maxBytes: number | null;
+                        };
+                        retentionHold?: {
+                            group: string | null;
+                            eventId: string | null;
+                            state: string | null;
+                            events: number;
+                            bytes: number;
                         };
                         ancestors?: {
                             incarnation: string;
@@ -1645,6 +1654,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
+                    keepUnfinished?: boolean;
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {
@@ -1673,6 +1683,7 @@ export interface operations {
                             maxEvents: number | null;
                             maxBytes: number | null;
                             maxAgeMs: number | null;
+                            keepUnfinished: boolean;
                             schemas: {
                                 [key: string]: unknown;
                             };
@@ -1694,6 +1705,13 @@ export interface operations {
                         snapshots?: {
                             bytes: number;
                             maxBytes: number | null;
+                        };
+                        retentionHold?: {
+                            group: string | null;
+                            eventId: string | null;
+                            state: string | null;
+                            events: number;
+                            bytes: number;
                         };
                         ancestors?: {
                             incarnation: string;
@@ -1721,6 +1739,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
+                    keepUnfinished?: boolean;
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {
@@ -2215,6 +2234,8 @@ export interface operations {
                             failing: number;
                             parked: number;
                             skipped: number;
+                            parkedLost: number;
+                            releasedKeys: number;
                             inFlight: number;
                             declined: number;
                             throttled: number;
@@ -2353,6 +2374,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -2444,6 +2467,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -2604,6 +2629,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -2705,6 +2732,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -2797,6 +2826,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -2889,6 +2920,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         inFlight: number;
                         declined: number;
                         throttled: number;
@@ -3385,6 +3418,8 @@ export interface operations {
                             failing: number;
                             parked: number;
                             skipped: number;
+                            parkedLost: number;
+                            releasedKeys: number;
                             orderBy?: {
                                 namespace?: string;
                                 tag?: string;
@@ -3511,6 +3546,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         secret: string;
                         orderBy?: {
                             namespace?: string;
@@ -3588,6 +3625,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         orderBy?: {
                             namespace?: string;
                             tag?: string;
@@ -3735,6 +3774,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         orderBy?: {
                             namespace?: string;
                             tag?: string;
@@ -3852,6 +3893,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         orderBy?: {
                             namespace?: string;
                             tag?: string;
@@ -3929,6 +3972,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         orderBy?: {
                             namespace?: string;
                             tag?: string;
@@ -4051,6 +4096,8 @@ export interface operations {
                         failing: number;
                         parked: number;
                         skipped: number;
+                        parkedLost: number;
+                        releasedKeys: number;
                         secret: string;
                         orderBy?: {
                             namespace?: string;

@@ -4,24 +4,26 @@ import { api, dataOf } from '../api/client.js';
 import { toApiError } from '../api/error.js';
 import type { Stream } from '../api/types.js';
 import { refresh } from '../state/query.js';
+import { href } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { Dialog } from '../ui/dialog.js';
 import { Banner, notify } from '../ui/feedback.js';
-import { NumberField } from '../ui/fields.js';
+import { Checkbox, NumberField } from '../ui/fields.js';
 import { Form, type Values } from '../ui/form.js';
 import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { Confirmation } from './confirmation.js';
 
-type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'>;
+type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'> & { keepUnfinished?: boolean };
 
 const UNLIMITED = 'Unlimited';
 
-export function describeRetention({ maxAgeMs, maxBytes, maxEvents }: Retention): string {
+export function describeRetention({ maxAgeMs, maxBytes, maxEvents, keepUnfinished }: Retention): string {
   const limits = [
     maxAgeMs && formatDuration(maxAgeMs),
     maxBytes && formatBytes(maxBytes),
     maxEvents && plural(maxEvents, 'event'),
+    keepUnfinished && 'keeps unfinished jobs',
   ];
   return limits.filter(Boolean).join(' · ') || UNLIMITED;
 }
@@ -54,12 +56,19 @@ export function RetentionFields({ current }: { current?: Retention }): VNode {
         placeholder={UNLIMITED}
         hint="When any limit is exceeded, the oldest events are permanently deleted."
       />
+      <Checkbox label="Keep unfinished jobs" name="keepUnfinished" defaultChecked={current?.keepUnfinished === true} />
+      <small>
+        The maximum age and events then stop at the oldest unfinished job, even if it has personal data. Set a maximum
+        size too, or one job can fill the disk.
+      </small>
     </>
   );
 }
 
-export function retentionOf(values: Values): Retention {
+export function retentionOf(values: Values, current?: Retention): Retention {
+  const keepUnfinished = values.checked('keepUnfinished');
   return {
+    ...((keepUnfinished || current?.keepUnfinished) && { keepUnfinished }),
     maxAgeMs: values.number('maxAgeMs') ?? null,
     maxBytes: values.number('maxBytes') ?? null,
     maxEvents: values.number('maxEvents') ?? null,
@@ -67,14 +76,14 @@ export function retentionOf(values: Values): Retention {
 }
 
 export function RetentionCard({
-  info: { name: stream, settings },
+  info: { name: stream, settings, retentionHold },
   mayManage,
 }: {
   info: Stream;
   mayManage: boolean;
 }): VNode {
   const [isEditing, setEditing] = useState(false);
-  const { maxAgeMs, maxBytes, maxEvents } = settings;
+  const { maxAgeMs, maxBytes, maxEvents, keepUnfinished } = settings;
   return (
     <Card
       title="Retention"
@@ -92,15 +101,31 @@ export function RetentionCard({
           'Maximum age': maxAgeMs ? formatDuration(maxAgeMs) : UNLIMITED,
           'Maximum size': maxBytes ? formatBytes(maxBytes) : UNLIMITED,
           'Maximum events': maxEvents ? formatCount(maxEvents) : UNLIMITED,
+          'Unfinished jobs': keepUnfinished ? 'Kept up to the maximum size' : 'Deleted like other events',
         }}
       />
+      {retentionHold && <HoldBanner stream={stream} hold={retentionHold} />}
     </Card>
+  );
+}
+
+function HoldBanner({ stream, hold }: { stream: string; hold: NonNullable<Stream['retentionHold']> }): VNode {
+  const { group, eventId, state, events, bytes } = hold;
+  const kept = `${plural(events, 'event')} (${formatBytes(bytes)})`;
+  if (group === null)
+    return <Banner tone="warning">The stream keeps all {kept}, because it has no consumer group.</Banner>;
+  return (
+    <Banner tone="warning">
+      Consumer group <a href={href(['streams', stream, 'groups', group])}>{group}</a> keeps {kept}, because event{' '}
+      {shortId(eventId ?? '')} is {state}. Finish or drop that job. To free space at the cost of unfinished jobs, lower
+      the maximum size or delete the consumer group.
+    </Banner>
   );
 }
 
 /** Describes the events that new limits would delete. Undefined if there are none. */
 async function deletionWarning(stream: string, body: Retention): Promise<string | undefined> {
-  if (Object.values(body).every((limit) => limit === null)) return undefined;
+  if ((body.maxAgeMs ?? body.maxBytes ?? body.maxEvents) === null) return undefined;
   try {
     const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents } = await dataOf(
       api.POST('/v1/streams/{stream}/retention/preview', { params: { path: { stream } }, body }),
@@ -135,7 +160,7 @@ function RetentionDialog({
     onClose();
   };
   const review = async (values: Values): Promise<void> => {
-    const limits = retentionOf(values);
+    const limits = retentionOf(values, current);
     const warning = await deletionWarning(stream, limits);
     if (warning === undefined) await save(limits);
     else setPending({ limits, warning });

@@ -4,7 +4,11 @@ import {
   isError,
   isStackOverflow,
   LIMITS,
+  makesHoldUnlimited,
+  type RetentionHold,
   schemaNestingProblem,
+  UNLIMITED_HOLD_WARNING,
+  type UnfinishedState,
 } from '../../base/index.js';
 import { checkStreamName } from '../../event/index.js';
 import {
@@ -26,7 +30,7 @@ import { listPage, type PageOptions } from './list-page.js';
 
 const STREAM = proto.StreamServiceDefinition;
 
-const { ViolationPolicy } = proto;
+const { KeepUnfinished, ViolationPolicy } = proto;
 
 /** A stream's retention and validation settings. A null limit means unlimited. */
 export interface StreamSettings {
@@ -34,6 +38,8 @@ export interface StreamSettings {
   /** Size of the log records that hold the events, as stored. */
   readonly maxBytes: number | null;
   readonly maxAgeMs: number | null;
+  /** See {@link StreamChanges.keepUnfinished}. */
+  readonly keepUnfinished: boolean;
   /** The schemas that event data must satisfy, keyed by namespace glob. */
   readonly schemas: Readonly<Record<string, EventSchema>>;
   /** If true, invalid events are stored under `/$dead` and listed in the receipt instead of being rejected. */
@@ -50,6 +56,12 @@ export interface StreamChanges {
   readonly maxEvents?: number | null | undefined;
   readonly maxBytes?: number | null | undefined;
   readonly maxAgeMs?: number | null | undefined;
+  /**
+   * Makes `maxEvents` and `maxAgeMs` stop at the oldest event that a consumer group or webhook has not finished, so
+   * `maxAgeMs` no longer limits how long personal data stays. `maxBytes` still deletes unfinished jobs. Needs cluster
+   * version 8.
+   */
+  readonly keepUnfinished?: boolean | undefined;
   /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */
   readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
   readonly deadLetters?: boolean | undefined;
@@ -101,6 +113,8 @@ export interface StreamInfo {
    * until cluster version 5 is active.
    */
   readonly snapshots?: { readonly bytes: number; readonly maxBytes: number | null };
+  /** Set if `keepUnfinished` keeps events beyond `maxEvents` or `maxAgeMs`, or more than half of `maxBytes`. */
+  readonly retentionHold?: RetentionHold;
 }
 
 /** One node's copy of a stream. */
@@ -132,6 +146,7 @@ const SETTINGS = {
   maxEvents: 'any',
   maxBytes: 'any',
   maxAgeMs: 'any',
+  keepUnfinished: 'boolean',
   schemas: 'any',
   deadLetters: 'boolean',
   writer: 'any',
@@ -152,6 +167,7 @@ export async function createStream(
   const request = { stream: name, replicas: replicasOf(replicas), settings: settingsToProto(settings) };
   const { stream } = await callWithRetry(context, STREAM, 'createStream', request, { signal });
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
+  warnOfHold(settings, settings);
   return stream;
 }
 
@@ -173,9 +189,17 @@ export async function setStream(
     if (entry.schema !== '') warnOfSchema(entry.glob, JSON.parse(entry.schema));
   }
   const call = { signal: signalOf(options, checkSetOptions) };
-  if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
+  if (options.dryRun !== true) {
+    const info = streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
+    warnOfHold(changes, info.settings);
+    return info;
+  }
   const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
   return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
+}
+
+function warnOfHold(changes: StreamChanges, result: StreamChanges): void {
+  if (makesHoldUnlimited(changes, result)) warnOnce('FLOTILLA_UNLIMITED_HOLD', UNLIMITED_HOLD_WARNING);
 }
 
 function warnOfSchema(glob: string, schema: unknown): void {
@@ -214,6 +238,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     replicas,
     snapshots,
     ancestry,
+    retentionHold,
     ...counts
   } = stream;
   return {
@@ -223,6 +248,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
       maxEvents: limitFrom(settings?.maxEvents),
       maxBytes: limitFrom(settings?.maxBytes),
       maxAgeMs: limitFrom(settings?.maxAgeMs),
+      keepUnfinished: settings?.keepUnfinished === KeepUnfinished.ON,
       schemas: Object.fromEntries(
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
       ),
@@ -233,9 +259,15 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     lastId: lastId || null,
     ...counts,
     ...ancestorsIn(ancestry),
+    ...(retentionHold && { retentionHold: retentionHoldFrom(retentionHold) }),
     replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
     ...(snapshots && { snapshots: { bytes: snapshots.bytes, maxBytes: limitFrom(snapshots.maxBytes) } }),
   };
+}
+
+function retentionHoldFrom({ group, eventId, state, events, bytes }: proto.RetentionHold): RetentionHold {
+  if (group === '') return { group: null, eventId: null, state: null, events, bytes };
+  return { group, eventId, state: state as UnfinishedState, events, bytes };
 }
 
 /** Validates a replica count. Throws INVALID_ARGUMENT if it is invalid. */
@@ -252,7 +284,7 @@ function limitFrom(value = NO_LIMIT): number | null {
 }
 
 function settingsToProto(changes: StreamChanges): proto.StreamSettings {
-  const { maxEvents, maxBytes, maxAgeMs, schemas = {}, deadLetters, writer } = changes;
+  const { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas = {}, deadLetters, writer } = changes;
   checkOptions(schemas, {}, 'schemas');
   if (writer !== undefined && writer !== null) checkText(writer, 'writer');
   const of = (name: string, value: number | null | undefined): number => {
@@ -264,6 +296,7 @@ function settingsToProto(changes: StreamChanges): proto.StreamSettings {
     maxEvents: of('maxEvents', maxEvents),
     maxBytes: of('maxBytes', maxBytes),
     maxAgeMs: of('maxAgeMs', maxAgeMs),
+    keepUnfinished: KeepUnfinished[keepUnfinished === undefined ? 'UNSPECIFIED' : keepUnfinished ? 'ON' : 'OFF'],
     schemas: Object.entries(schemas).map(([glob, schema]) => ({ glob, schema: schemaText(glob, schema) })),
     violationPolicy: policyOf(deadLetters),
     writer: writer === undefined ? undefined : { producer: writer ?? '' },

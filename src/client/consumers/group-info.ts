@@ -59,6 +59,10 @@ export interface GroupInfo extends FilterInfo {
    * after a very large deletion or a leader change, it can include events that did not match or were settled.
    */
   readonly skipped: number;
+  /** The number of parked events that retention has deleted. */
+  readonly parkedLost: number;
+  /** The number of ordering keys that those events held, and whose later events were then delivered. */
+  readonly releasedKeys: number;
   readonly order: 'namespace' | 'all' | 'none';
   /** The ordering keys, if the order `namespace` has any. */
   readonly orderBy?: readonly OrderKey[];

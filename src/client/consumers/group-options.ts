@@ -106,6 +106,8 @@ export const PROGRESS_KEYS = [
     ' ',
   ),
   'blockedReason',
+  'parkedLost',
+  'releasedKeys',
 ];
 
 const CREATION = { start: 'any', growFilter: 'boolean', applySettings: 'boolean' } as const;

@@ -23,13 +23,13 @@ export function emitGroupWarnings(
     warnOnce(
       'FLOTILLA_SKIPPED_EVENTS',
       `retention has deleted events that ${describe(stream, group)} had not handled, ${skipped} in total; ` +
-        "raise the stream's limits, or handle events sooner",
+        "set the stream's keepUnfinished, raise its limits, or handle events sooner",
     );
   if (response?.$case === 'settled' && response.value.longDelay)
     warnOnce(
       'FLOTILLA_LONG_DELAY',
       `a job of ${describe(stream, group)} is not due until after the stream's max-age, so retention will delete it ` +
-        'first; use a shorter delay or raise max-age',
+        'first; use a shorter delay, raise max-age or set keepUnfinished',
     );
 }
 

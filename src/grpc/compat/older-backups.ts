@@ -5,7 +5,7 @@
 import { FlotillaError, LIMITS, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
 import { hasOccurrences, someBodyIn } from '../../event/index.js';
 import { traitsOf } from '../../machine/index.js';
-import { importStepsIn, stateWithoutKeys } from '../../machine/stream/index.js';
+import { importStepsIn, stateWithoutKeys, versionRequiredByRecord } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { type CallContext, CLIENT_VERSION_HEADER, type ResponseStream } from '../../rpc/index.js';
 import { decodeCheckpoint, encodeCheckpointWithFallback, openRecord, type proto, withKind } from '../../wire/index.js';
@@ -42,7 +42,8 @@ function readableRecord(bytes: Uint8Array, version: number): Uint8Array {
   const isDated = kind === 'events' && someBodyIn(record.payload, hasOccurrences);
   const since = isDated ? FEATURES.occurrenceTimes.version : traitsOf(kind).since;
   const ofImport = kind === 'events' && importStepsIn(record.payload) ? FEATURES.imports.version : 0;
-  const needed = Math.max(since, ofImport, purgedBy === undefined ? 0 : FEATURES.erasure.version);
+  const ofRetention = kind === 'settings' || kind === 'log-begin' ? versionRequiredByRecord(record) : 0;
+  const needed = Math.max(since, ofImport, ofRetention, purgedBy === undefined ? 0 : FEATURES.erasure.version);
   if (needed <= version) return bytes;
   // The payload keeps its account, so a restored stream still ignores the snapshots of revoked accounts.
   if (kind === 'attributed-snapshot' && purgedBy === undefined) return withKind(record, 'aggregate-snapshot');

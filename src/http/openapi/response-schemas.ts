@@ -150,6 +150,14 @@ const ANCESTORS = {
   description: 'the streams that this one was restored or recovered from; it shares their events up to lastCounter',
 } as const;
 
+const RETENTION_HOLD = object({
+  group: { ...TEXT_OR_NONE, description: 'the consumer group or webhook; null if the stream has none' },
+  eventId: { ...TEXT_OR_NONE, description: 'its oldest unfinished event' },
+  state: { ...TEXT_OR_NONE, description: 'unsettled, parked, replaying or missed' },
+  events: count('events from that one to the end of the stream'),
+  bytes: count('their size'),
+});
+
 export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
 export const STREAMS = page('streams', STREAM_SUMMARY);
 
@@ -161,6 +169,7 @@ export const STREAM = object(
       maxEvents: LIMIT,
       maxBytes: LIMIT,
       maxAgeMs: LIMIT,
+      keepUnfinished: FLAG,
       schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
       deadLetters: FLAG,
       writer: TEXT_OR_NONE,
@@ -175,6 +184,7 @@ export const STREAM = object(
   },
   {
     snapshots: object({ bytes: count('size of the aggregate snapshots in the log'), maxBytes: LIMIT }),
+    retentionHold: RETENTION_HOLD,
     ancestors: ANCESTORS,
   },
 );
@@ -233,6 +243,8 @@ const PROGRESS = {
   failing: count('unsettled events with a failed attempt'),
   parked: count('number of parked events'),
   skipped: count('events deleted by retention before processing'),
+  parkedLost: count('parked events deleted by retention'),
+  releasedKeys: count('ordering keys that those events held'),
 };
 
 const BLOCKED = { blockedReason: text('why deliveries have paused until there is disk space') } as const;

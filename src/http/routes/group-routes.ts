@@ -3,7 +3,7 @@ import type { ParkedEvent } from '../../event/index.js';
 import { emptyTermOf, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
 import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
+import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
@@ -388,6 +388,7 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
     lag: info.lag,
     parked: info.parked,
     ...backlogOf(info),
+    ...parkedLossOf(info),
     failing: info.failing ?? 0,
     declined: info.declined ?? 0,
     throttled: info.throttled ?? 0,

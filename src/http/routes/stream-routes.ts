@@ -1,4 +1,12 @@
-import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
+import {
+  invalidArgument,
+  LIMITS,
+  makesHoldUnlimited,
+  type PageRequest,
+  pageOf,
+  schemaNestingProblem,
+  UNLIMITED_HOLD_WARNING,
+} from '../../base/index.js';
 import { excerpt, formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
@@ -18,6 +26,7 @@ const SETTINGS = {
   maxEvents: LIMIT,
   maxBytes: LIMIT,
   maxAgeMs: LIMIT,
+  keepUnfinished: { type: 'boolean', description: 'maxEvents and maxAgeMs stop at the oldest unfinished job' },
   deadLetters: { type: 'boolean', description: 'store invalid events under /$dead' },
   writer: { type: ['string', 'null'], description: 'the only named producer allowed to append; null allows all' },
 } as const satisfies Record<string, Schema>;
@@ -79,11 +88,13 @@ export function streamRoutes({ streams }: Service): Route[] {
       '/v1/streams',
       OPERATIONS.createStream,
       { summary: 'Create a stream', response: responses.STREAM_SUMMARY, body: { [JSON_TYPE]: NEW_STREAM } },
-      async ({ caller, body }) => {
+      async ({ caller, body, warn }) => {
         const { name: stream, replicas = 0, ...settings } = await body.json(NEW_STREAM);
         const { changes, validation } = changesOf(settings);
         const begin = { ...changes, ...(validation && { validation }) };
-        return created(streamToJson(await streams.create(caller, { stream, replicas, settings: begin })));
+        const summary = await streams.create(caller, { stream, replicas, settings: begin });
+        if (settings.keepUnfinished && !settings.maxBytes) warn(UNLIMITED_HOLD_WARNING);
+        return created(streamToJson(summary));
       },
     ),
     apiRoute(
@@ -102,9 +113,11 @@ export function streamRoutes({ streams }: Service): Route[] {
         response: responses.STREAM,
         body: { [JSON_TYPE]: CHANGES },
       },
-      async ({ caller, names, body }) => {
-        const changes = changesOf(await body.json(CHANGES));
-        return infoToJson(await streams.change(caller, { ...names, ...changes }));
+      async ({ caller, names, body, warn }) => {
+        const update = changesOf(await body.json(CHANGES));
+        const info = await streams.change(caller, { ...names, ...update });
+        if (makesHoldUnlimited(update.changes, info.settings)) warn(UNLIMITED_HOLD_WARNING);
+        return infoToJson(info);
       },
     ),
     apiRoute(
@@ -241,8 +254,8 @@ function schemaText(glob: string, schema: unknown): string {
 }
 
 function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
-  const { settings, validation, firstId, lastId, replicas, snapshots } = info;
-  const { maxEvents = null, maxBytes = null, maxAgeMs = null } = settings;
+  const { settings, validation, firstId, lastId, replicas, snapshots, retentionHold } = info;
+  const { maxEvents = null, maxBytes = null, maxAgeMs = null, keepUnfinished = false } = settings;
   const { schemas = [], deadLetters = false, writer = null } = validation ?? {};
   const byGlob = Object.fromEntries(schemas.map(({ glob, schema }) => [glob, JSON.parse(schema)]));
   return jsonOf(responses.STREAM, {
@@ -253,7 +266,8 @@ function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
     events: info.events,
     storedBytes: info.storedBytes,
     beginIndex: info.beginIndex,
-    settings: { maxEvents, maxBytes, maxAgeMs, schemas: byGlob, deadLetters, writer },
+    settings: { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas: byGlob, deadLetters, writer },
+    retentionHold,
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
     replicas: replicas.map(({ actorId, leader, voter, lag }) => ({

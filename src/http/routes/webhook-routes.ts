@@ -2,8 +2,7 @@ import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../b
 import { checkWebhookGlobs } from '../../event/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { Service, WebhookInfo } from '../../service/index.js';
-import { backlogOf } from '../../service/index.js';
+import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
@@ -196,6 +195,7 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof response
     ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
+    ...parkedLossOf(info),
     failing: info.failing ?? 0,
     blockedReason: info.blockedReason,
     ...(orderBy && { orderBy }),

@@ -42,11 +42,18 @@ export interface StreamSettings {
   readonly maxBytes?: number;
   /** Measured in log time. See src/wire/batch/record.ts. */
   readonly maxAgeMs?: number;
+  /** Stops max-age and max-events at the oldest unfinished event of any consumer group. Requires cluster version 8. */
+  readonly keepUnfinished?: boolean;
 }
 
 /** Whether any retention limit is set. */
 export function hasRetention({ maxEvents, maxBytes, maxAgeMs }: StreamSettings = {}): boolean {
   return maxEvents !== undefined || maxBytes !== undefined || maxAgeMs !== undefined;
+}
+
+/** The age at which an event is deleted even if its job is unfinished. */
+export function jobExpiryMsOf({ maxAgeMs, keepUnfinished }: StreamSettings = {}): number | undefined {
+  return keepUnfinished ? undefined : maxAgeMs;
 }
 
 /** A partial update. Omitted fields are unchanged, and {@link NO_BOUND} removes a limit. */
@@ -82,14 +89,17 @@ export interface LogBegin {
   readonly index: LogIndex;
 }
 
-const SETTING_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
+const LIMIT_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
+const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished'] as const;
+
+export type LimitName = (typeof LIMIT_NAMES)[number];
 
 /** Throws INVALID_ARGUMENT if a value is invalid. `field` returns the setting's name for the message. */
 export function checkSettingsChanges(
   changes: SettingsChanges,
-  field: (name: keyof StreamSettings) => string = (name) => name,
+  field: (name: LimitName) => string = (name) => name,
 ): void {
-  for (const name of SETTING_NAMES) {
+  for (const name of LIMIT_NAMES) {
     const value = changes[name];
     if (value === undefined || value === NO_BOUND || (Number.isSafeInteger(value) && value > 0)) continue;
     throw invalidArgument(
@@ -105,6 +115,10 @@ export function plainSettings(settings: StreamSettings): StreamSettings {
   return Object.fromEntries(given);
 }
 
+export function limitsRemoved({ keepUnfinished }: StreamSettings): StreamSettings {
+  return keepUnfinished === undefined ? {} : { keepUnfinished };
+}
+
 export function settingsAreEqual(one: StreamSettings, other: StreamSettings): boolean {
   return SETTING_NAMES.every((name) => one[name] === other[name]);
 }
@@ -113,14 +127,16 @@ export function settingsAreEqual(one: StreamSettings, other: StreamSettings): bo
 export function changedSettings(before: StreamSettings | undefined, changes: SettingsChanges): StreamSettings {
   const merged = { ...before, ...plainSettings(changes) };
   // Release 0.1.0a stored 0 instead of NO_BOUND.
-  const bounded = SETTING_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
-  return Object.fromEntries(bounded.map((name) => [name, merged[name]]));
+  const bounded = LIMIT_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
+  const limits = Object.fromEntries(bounded.map((name) => [name, merged[name]]));
+  return merged.keepUnfinished ? { ...limits, keepUnfinished: true } : limits;
 }
 
 export function decodeSettings(payload: Uint8Array): SettingsCommand {
   const names = { maxEvents: 'number', maxBytes: 'number', maxAgeMs: 'number', onlyFirst: 'number' } as const;
   const { onlyFirst, validation, ...changes } = decode<SettingsContent>('settings', payload, {
     ...names,
+    keepUnfinished: 'boolean',
     validation: 'object',
   });
   return {
@@ -138,10 +154,12 @@ interface SettingsContent extends StreamSettings {
 export interface LogBeginContent extends LogBegin {
   /** The number of pending scheduled events that this record removes. Only release 0.2.0 writes this field. */
   readonly scheduled?: number;
+  /** No consumer group has an unfinished event among the removed ones before this counter. Requires cluster version 8. */
+  readonly finishedBefore?: number | undefined;
 }
 
 export function decodeLogBegin(payload: Uint8Array): LogBeginContent {
-  const names = { firstCounter: 'number', index: 'number', scheduled: 'number' } as const;
+  const names = { firstCounter: 'number', index: 'number', scheduled: 'number', finishedBefore: 'number' } as const;
   const { firstCounter, index, ...rest } = decode<LogBeginContent>('log-begin', payload, names);
   if (firstCounter !== undefined && index !== undefined) return { firstCounter, index, ...rest };
   throw unknownContent('a log-begin record without a counter or an index');
@@ -161,7 +179,7 @@ export function checkSnapshotDiscard(payload: Uint8Array): void {
 function decode<Fields>(
   kind: string,
   payload: Uint8Array,
-  types: Readonly<Record<keyof Fields, 'number' | 'string' | 'object'>>,
+  types: Readonly<Record<keyof Fields, 'number' | 'string' | 'boolean' | 'object'>>,
 ): Partial<Fields> {
   const fields = decodeContent<Partial<Fields>>(`a ${kind} record`, payload);
   const known: Readonly<Record<string, string>> = types;
@@ -242,7 +260,21 @@ export interface ChangeSettingsCommand extends Command {
 
 /** A command that changes the stream state and has no more specific command type. */
 export interface StateCommand extends Command {
-  readonly kind: 'log-begin' | 'log-time' | 'channel' | 'definitions' | 'projection' | 'snapshot-discard';
+  readonly kind: 'log-time' | 'channel' | 'definitions' | 'projection' | 'snapshot-discard';
+  readonly payload: Uint8Array;
+}
+
+/** The leader's term and applied index when it began to decide what to remove. */
+export interface RemovalBasis {
+  readonly term: Term;
+  readonly index: LogIndex;
+}
+
+export interface LogBeginCommand extends Command {
+  readonly kind: 'log-begin';
+  readonly basis: RemovalBasis | undefined;
+  /** Whether the removal has `finishedBefore`. */
+  readonly dependsOnGroups: boolean;
   readonly payload: Uint8Array;
 }
 
@@ -261,6 +293,8 @@ export interface GroupCommand extends Command {
   readonly kind: 'group';
   /** The consumer group's {@link groupKey}. */
   readonly key: string;
+  /** Whether the change can make a retained event unfinished. */
+  readonly mayAddJobs: boolean;
   readonly payload: Uint8Array;
 }
 
@@ -270,6 +304,7 @@ export type StreamCommand =
   | OpenCommand
   | GroupCommand
   | ChangeSettingsCommand
+  | LogBeginCommand
   | SnapshotCommand
   | ErasureCommand
   | LinkCommand
@@ -328,7 +363,8 @@ function bytesOf({ byteLength }: Uint8Array = NO_EVENTS.body): number {
 
 /** Creates, changes, resets or deletes a consumer group. */
 export function groupCommand(actor: ActorId, change: GroupChange): GroupCommand {
-  return { ...stateCommand('group', actor, encodeGroupChange(change)), key: groupKey(change.name) };
+  const mayAddJobs = 'position' in change || 'settings' in change || 'ledger' in change;
+  return { ...stateCommand('group', actor, encodeGroupChange(change)), key: groupKey(change.name), mayAddJobs };
 }
 
 /** Creates or deletes a channel. */
@@ -374,8 +410,13 @@ export function settingsCommand(
   return { ...command, isUnconditional: validation === undefined, validation };
 }
 
-export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegin): StateCommand {
-  return stateCommand('log-begin', actor, encodeContent({ firstCounter, index }));
+export function logBeginCommand(
+  actor: ActorId,
+  { firstCounter, index, finishedBefore }: LogBeginContent,
+  basis?: RemovalBasis,
+): LogBeginCommand {
+  const command = stateCommand('log-begin', actor, encodeContent({ firstCounter, index, finishedBefore }));
+  return { ...command, isUnconditional: basis === undefined, basis, dependsOnGroups: finishedBefore !== undefined };
 }
 
 /** Resets log time to `timeMs`, in UTC milliseconds. */

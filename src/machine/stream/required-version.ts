@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8 } from '../../base/index.js';
 import {
   hasOccurrences,
   hasTags,
@@ -14,6 +14,7 @@ import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { isPurgedSnapshot } from './aggregate-snapshots.js';
 import { decodeChannelChange, type StoredFilter } from './channels.js';
+import { decodeLogBegin, decodeSettings } from './commands.js';
 import { decodeGroupChange, decodeProgress } from './consumers/group-records.js';
 import type { GroupSettings } from './consumers/group-state.js';
 import { hasHashes } from './consumers/namespace-cursors.js';
@@ -33,6 +34,8 @@ export function versionRequiredByRecord(
   record: Pick<CommittedRecord, 'kind' | 'payload'> & { readonly purgedBy?: number },
 ): number {
   const { kind, payload } = record;
+  if (kind === 'settings' && decodeSettings(payload).changes.keepUnfinished !== undefined) return VERSION_8;
+  if (kind === 'log-begin' && decodeLogBegin(payload).finishedBefore !== undefined) return VERSION_8;
   if (kind === 'tag-links' || (kind === 'events' && someBodyIn(payload, hasOccurrences))) return VERSION_6;
   if (kind === 'events' && importStepsIn(payload) !== undefined) return VERSION_6;
   if (kind === 'recurring') return VERSION_6;
@@ -51,6 +54,7 @@ export function versionRequiredByRecord(
 /** The lowest cluster version that can load the state in a checkpoint. */
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
+  if (machine.settings?.keepUnfinished) return VERSION_8;
   if (Number.isFinite(machine.erasesErrorsFrom)) return VERSION_7;
   if (machine.ancestry.counterGaps.length > 0) return VERSION_6;
   if (machine.links !== undefined || machine.imports.length > 0) return VERSION_6;

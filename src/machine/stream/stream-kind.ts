@@ -33,6 +33,7 @@ import { type BatchBody, isSameBatch } from './known-batches.js';
 import { LinkAdmission } from './link-admission.js';
 import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
 import { NO_GROUP } from './projections/shared-checkpoints.js';
+import { RemovalAdmission } from './removal-admission.js';
 import { type EncodedScheduleUpdate, ScheduleAdmission } from './schedule/schedule.js';
 import { SnapshotAdmission } from './snapshot-ledger.js';
 import { StreamMachine } from './stream-machine.js';
@@ -79,6 +80,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly erasures = new ErasureAdmission();
   private readonly links = new LinkAdmission();
   private readonly imports = new ImportAdmission();
+  private readonly removals = new RemovalAdmission();
   private readonly term: Term;
 
   constructor(term: Term) {
@@ -94,6 +96,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
       return this.validation.decideChange(command.validation, machine.validation);
     if (command.kind === 'aggregate-snapshot' || command.kind === 'attributed-snapshot')
       return this.snapshots.decide(command, machine.settings, machine.snapshotLedger, this.lastErasure(machine) > 0);
+    if (command.kind === 'log-begin') return this.removals.decide(command, this.term);
     if (command.kind === 'erasure') return this.decideErasure(command, machine);
     if (command.kind === 'tag-links')
       return this.links.decide(command, machine.links?.index ?? 0, this.lastErasure(machine));
@@ -197,6 +200,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     }
     if (command.kind === 'producer') this.openings.set(command.producer.name, index);
     if (command.kind === 'group') this.changedGroups.set(command.key, index);
+    if (command.kind !== 'events') this.removals.appended(command, index);
     if (command.kind === 'settings' && command.validation !== undefined) {
       this.validation.changed(index);
       // A run that is being prepared has validated its events against the old settings.

@@ -28,6 +28,7 @@ import {
   decodeSettings,
   type LogBegin,
   type LogBeginContent,
+  limitsRemoved,
   plainSettings,
   type StreamSettings,
 } from './commands.js';
@@ -537,7 +538,7 @@ export class StreamMachine implements StateMachine {
 
   /** Removes the retention limits from the checkpoint of a backup. */
   liftLimits(): void {
-    this.state.settings &&= {};
+    this.state.settings &&= limitsRemoved(this.state.settings);
   }
 
   private selectRules(record: CommittedRecord): void {
@@ -552,9 +553,11 @@ export class StreamMachine implements StateMachine {
    * Advances the start of the log. Successive leaders may both propose this, so it ignores a record that would move the
    * start backwards or past the end.
    */
-  private beginAt({ scheduled = 0, ...begin }: LogBeginContent, recordIndex: LogIndex, nextCounter: Counter): void {
+  private beginAt(content: LogBeginContent, recordIndex: LogIndex, nextCounter: Counter): void {
+    const { scheduled = 0, finishedBefore, ...begin } = content;
     if (begin.firstCounter <= this.state.begin.firstCounter) return;
     if (begin.firstCounter > nextCounter || begin.index >= recordIndex) return;
+    if (finishedBefore !== undefined) this.groups.settleAll([this.state.begin.firstCounter, finishedBefore - 1]);
     this.state.begin = begin;
     if (scheduled > 0) this.state.schedule &&= scheduleAfterRetention(this.state.schedule, scheduled, recordIndex);
     this.state.snapshotLedger &&= ledgerAfterRetention(this.state.snapshotLedger, begin.index);

@@ -205,6 +205,10 @@ export const SERVER_OPTIONS = {
     group: 'Storage',
     summary: 'initial retention of the default stream, by event age',
   },
+  'keep-unfinished': {
+    group: 'Storage',
+    summary: 'initially stop --max-age and --max-events at the oldest unfinished job, even if it has personal data',
+  },
   'backup-url': {
     argument: 'URL',
     group: 'Backup',

@@ -1,5 +1,5 @@
-import { type Finding, LIMITS, shellCommand } from '../../base/index.js';
-import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
+import { type Finding, LIMITS, retentionHoldText, shellCommand, type UnfinishedState } from '../../base/index.js';
+import { type ConsumerGroup, failingCountOf, type ParkedLoss, pauseOf } from '../../machine/stream/index.js';
 import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
 import { checkRecurring } from './recurring-checks.js';
 
@@ -13,7 +13,24 @@ export async function checkConsumers(
   const checks = stream.state.groups
     .all()
     .map((group) => checkGroup(name, stream, group, stalledAfterMs, sendsWebhooks));
-  return [...(await Promise.all(checks)).flat(), ...checkSchedule(name, stream), ...checkRecurring(name, stream)];
+  const ofGroups = (await Promise.all(checks)).flat();
+  return [...ofGroups, ...checkHold(name, stream), ...checkSchedule(name, stream), ...checkRecurring(name, stream)];
+}
+
+const HOLD_COMMANDS: Readonly<Record<UnfinishedState, string>> = {
+  unsettled: 'group show',
+  parked: 'group parked list',
+  replaying: 'group jobs list',
+  missed: 'group show',
+};
+
+function checkHold(stream: string, { retention: { hold } }: Stream): Finding[] {
+  if (hold === undefined) return [];
+  const command =
+    hold.state === null
+      ? shellCommand`flotilla stream show ${stream}`
+      : `flotilla ${HOLD_COMMANDS[hold.state]} ${shellCommand`${hold.group ?? ''} --stream ${stream}`}`;
+  return [{ check: 'retention', severity: 'warning', stream, evidence: retentionHoldText(hold), command }];
 }
 
 function checkSchedule(stream: string, { schedule: { retentionHold: hold } }: Stream): Finding[] {
@@ -27,7 +44,7 @@ function checkSchedule(stream: string, { schedule: { retentionHold: hold } }: St
 
 async function checkGroup(
   stream: string,
-  { consumers, group: { incarnation } }: Stream,
+  { consumers, state, group: { incarnation } }: Stream,
   group: ConsumerGroup,
   stalledAfterMs: number,
   sendsWebhooks: boolean,
@@ -45,7 +62,7 @@ async function checkGroup(
   const isPaused = webhook === undefined ? group.isPaused === true : pauseOf(webhook, incarnation) !== '';
   const failure = lastFailureOf(group);
   const failing = failingCountOf(group);
-  const { stalledMs, cause, hasLoss } = consumers.healthOf(group, stats);
+  const { stalledMs, cause, hasLoss, hasParkedLoss } = consumers.healthOf(group, stats);
   const show = webhook === undefined ? 'group show' : 'webhook show';
   if (webhook !== undefined && !isPaused && !sendsWebhooks) {
     add(
@@ -64,12 +81,23 @@ async function checkGroup(
   // The findings above already explain an ordinary stall.
   if (cause !== undefined || (findings.length === 0 && stalledMs > stalledAfterMs))
     add(stallText(group, stats, cause), show);
-  if (hasLoss) add(`has lost ${countText(stats.skipped, 'event')} to retention, the last within seven days`, show);
+  if (hasLoss) add(lossText(countText(stats.skipped, 'event'), state), show);
+  if (hasParkedLoss && group.parkedLoss) add(parkedLossText(group.parkedLoss, state), show);
   if (stats.isFull) add('has reached its memory limit, so new events wait behind its waiting jobs', 'group jobs list');
   const holding = heldKeys > 0 ? `, holding ${countText(heldKeys, 'ordering key')} until replayed or dropped` : '';
   if (parked > 0) add(`has ${countText(parked, 'parked event')}${holding}`, 'group parked list');
   if (missed > 0) add(`has missed ${countText(missed, 'event')} from before its filter grew`, 'group show');
   return findings;
+}
+
+function lossText(lost: string, { settings }: Stream['state'], effect = ''): string {
+  const remedy = settings?.keepUnfinished ? 'keepUnfinished does not hold max-bytes' : 'keepUnfinished prevents this';
+  return `has lost ${lost} to retention, the last within seven days${effect}; ${remedy}`;
+}
+
+function parkedLossText({ count, keys }: ParkedLoss, state: Stream['state']): string {
+  const released = keys > 0 ? `, which released ${countText(keys, 'held ordering key')}` : '';
+  return lossText(countText(count, 'parked event'), state, released);
 }
 
 const STALL_CAUSES = {

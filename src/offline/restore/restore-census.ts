@@ -15,7 +15,10 @@ export interface RestoredEvents {
   readonly readableEvents: number;
   /** Events that are in the backup, but unreadable because retention had deleted them. */
   readonly deletedEvents: number;
-  /** Readable events that already exceed the stream's limits, so a node will delete them. */
+  /**
+   * Readable events that already exceed the stream's limits, so a node will delete them. With `keepUnfinished`,
+   * only max-bytes counts.
+   */
   readonly expiringEvents: number;
   readonly limits: StreamSettings;
 }
@@ -77,11 +80,13 @@ export class RestoreCensus {
     const { ancestry, begin, lastCounter, settings: limits = {} } = this.machine;
     const retained = Math.max(begin.firstCounter, this.begin.nextCounter);
     const firstCounter = Math.min(ancestry.firstFrom(retained), lastCounter + 1);
+    const { keepUnfinished, maxBytes = Number.POSITIVE_INFINITY } = limits;
+    const certain = keepUnfinished ? { maxBytes } : limits;
     return {
       ...extentOf(ancestry, firstCounter, lastCounter),
       readableEvents: this.count(firstCounter, lastCounter),
       deletedEvents: this.count(this.begin.nextCounter, firstCounter - 1),
-      expiringEvents: this.count(firstCounter, this.firstWithin(limits, nowMs) - 1),
+      expiringEvents: this.count(firstCounter, this.firstWithin(certain, nowMs) - 1),
       limits,
     };
   }

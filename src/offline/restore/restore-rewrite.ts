@@ -4,6 +4,7 @@ import {
   decodeErasure,
   decodeSettings,
   encodeErasure,
+  limitsRemoved,
   StreamMachine,
   settingsCommand,
 } from '../../machine/stream/index.js';
@@ -56,8 +57,10 @@ export function withoutRetention(chunks: RecordChunks, begin: LogTail): RecordCh
       case 'log-begin':
         hasDeleted = true;
         return NO_OP;
-      case 'settings':
-        return settingsCommand(ANY_ACTOR, { ...decodeSettings(payload), changes: {} });
+      case 'settings': {
+        const command = decodeSettings(payload);
+        return settingsCommand(ANY_ACTOR, { ...command, changes: limitsRemoved(command.changes) });
+      }
       case 'erasure':
         // Reset `firstCounter`, or a replica would purge the restored events before it as expired.
         return { kind, payload: encodeErasure({ ...decodeErasure(payload), firstCounter: 1 }) };

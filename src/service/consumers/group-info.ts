@@ -68,6 +68,9 @@ export interface GroupInfo
   readonly declined?: number;
   /** The added patterns that the missed events match. Absent if there are none. */
   readonly missedGlobs?: readonly string[];
+  /** The parked events that retention has deleted, and the ordering keys that they held. Absent if there are none. */
+  readonly parkedLost?: number;
+  readonly releasedKeys?: number;
 }
 
 /** Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. */
@@ -92,7 +95,7 @@ function describe(
   { declined, isFull: _, ...stats }: ConsumerGroupStats,
 ): GroupInfo {
   const failing = failingCountOf(group);
-  const { name, settings, generation, position, acknowledged, redelivered } = group;
+  const { name, settings, generation, position, acknowledged, redelivered, parkedLoss } = group;
   return {
     name,
     settings,
@@ -105,6 +108,7 @@ function describe(
     ...(failing > 0 && { failing }),
     ...(declined > 0 && { declined }),
     ...(stats.missed !== undefined && { missedGlobs: missedGlobsOf(group) }),
+    ...(parkedLoss && { parkedLost: parkedLoss.count, releasedKeys: parkedLoss.keys }),
   };
 }
 
@@ -113,6 +117,12 @@ function missedGlobsOf({ ledger, settings }: ConsumerGroup): string[] {
   const missed = new Set(missedSpansOf(ledger).flatMap(({ patterns }) => (patterns ? globsOfPatterns(patterns) : [])));
   return globsOfPatterns(patternsOf(settings.filter)).filter((glob) => missed.has(glob));
 }
+
+export function parkedLossOf(info: Pick<GroupInfo, ParkedLossField>): Record<ParkedLossField, number> {
+  return { parkedLost: info.parkedLost ?? 0, releasedKeys: info.releasedKeys ?? 0 };
+}
+
+type ParkedLossField = 'parkedLost' | 'releasedKeys';
 
 export function backlogOf(info: Partial<BacklogStats>): BacklogStats {
   const { backlog = 0, backlogAgeMs = 0, backlogComplete = false, backlogCountedThrough = 0 } = info;

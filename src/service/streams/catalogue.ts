@@ -316,7 +316,9 @@ function requireName(name: string): void {
 
 function initialSettingsOf({ validation, ...settings }: InitialSettings = {}): InitialSettings {
   checkSettingsChanges(settings, (setting) => SETTING_FIELDS[setting]);
-  const bounds = Object.fromEntries(Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND));
+  const bounds = Object.fromEntries(
+    Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND && bound !== false),
+  );
   if (validation === undefined) return bounds;
   if (validation.schemas !== undefined && validation.schemas.length > 0)
     throw invalidArgument('settings.schemas: cannot be set at creation; call SetStream after creating the stream');

@@ -1,4 +1,4 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
 import {
   checkSettingsChanges,
@@ -26,7 +26,9 @@ import { replicasOf } from './replicas.js';
 import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
-export interface StreamInfo extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId' | 'ancestry'> {
+export interface StreamInfo
+  extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId' | 'ancestry' | 'retentionHold'> {
+  readonly retentionHold?: RetentionHold;
   readonly ancestry: proto.StreamAncestry | undefined;
   readonly settings: StreamSettings;
   /** Undefined if the stream has no validation rules. */
@@ -70,6 +72,7 @@ export class StreamUseCases {
   /** A dry run of {@link change}. */
   readonly previewRetention: Call<StreamChange, proto.PreviewRetentionResponse>;
   private readonly replicasByLeader: Call<StreamName, proto.Replica[]>;
+  private readonly holdByLeader: Call<StreamName, RetentionHold | undefined>;
   private readonly streams: Streams;
   private readonly readResources: ReadResources;
   private readonly catalogue: Catalogue;
@@ -82,6 +85,7 @@ export class StreamUseCases {
     this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) =>
       replicasOf(stream, catalogue.cluster.state.members),
     );
+    this.holdByLeader = dispatcher.register(OPERATIONS.getRetentionHold, ({ stream }) => stream.retention.hold);
     this.namespaces = iterated(
       dispatcher.registerStreaming(OPERATIONS.listNamespaces, (...call) => this.namespacesHere(...call)),
     );
@@ -125,9 +129,12 @@ export class StreamUseCases {
     const info = await infoOf(this.catalogue, await findStream(this.streams, name));
     try {
       const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
-      return { ...info, replicas: await this.replicasByLeader(uncounted(caller), { stream: name }, signal) };
+      const request = [uncounted(caller), { stream: name }, signal] as const;
+      const replicas = await this.replicasByLeader(...request);
+      const retentionHold = info.settings.keepUnfinished && (await this.holdByLeader(...request));
+      return { ...info, replicas, ...(retentionHold && { retentionHold }) };
     } catch (error) {
-      // Only the leader knows the lag. Still return the other fields, which matter most when there is no leader.
+      // Only the leader knows these. Still return the other fields, which matter most when there is no leader.
       if (error instanceof FlotillaError) return info;
       throw error;
     }

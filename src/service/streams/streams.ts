@@ -9,7 +9,7 @@ import {
 } from '../../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
 import { type CatalogueEntry, isHeldBy } from '../../machine/cluster/index.js';
-import type { StreamSettings } from '../../machine/stream/index.js';
+import type { LimitName } from '../../machine/stream/index.js';
 import type { Stream, StreamGroup } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 
@@ -82,7 +82,7 @@ export interface Streams {
 }
 
 /** The request field name of each setting, for error messages. */
-export const SETTING_FIELDS: Readonly<Record<keyof StreamSettings, string>> = {
+export const SETTING_FIELDS: Readonly<Record<LimitName, string>> = {
   maxEvents: 'settings.max_events',
   maxBytes: 'settings.max_bytes',
   maxAgeMs: 'settings.max_age_ms',

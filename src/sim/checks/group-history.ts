@@ -1,15 +1,20 @@
-import { type Counter, counter } from '../../base/index.js';
+import { counter } from '../../base/index.js';
 import { formatEventId, isSystemNamespace, progressIn } from '../../event/index.js';
 import {
   type ConsumerGroup,
   ConsumerGroups,
+  changedSettings,
   decodeGroupChange,
   decodeLogBegin,
   decodeProgress,
+  decodeSettings,
   type GroupProgress,
   type GroupSettings,
   isIn,
+  type LogBeginContent,
   mergeRanges,
+  type SettingsCommand,
+  type StreamSettings,
   type Unparking,
 } from '../../machine/stream/index.js';
 import type { Delivery } from '../../stream/index.js';
@@ -56,6 +61,7 @@ export class GroupHistory {
   private uncounted = 0;
   private firstCounter = 1;
   private hasChanged = false;
+  private settings: StreamSettings | undefined;
   private readonly isErased: (counter: number) => boolean;
 
   constructor(isErased: GroupHistory['isErased']) {
@@ -81,12 +87,13 @@ export class GroupHistory {
   committed(record: LogRecord): void {
     if (record.kind === 'group') {
       const change = decodeGroupChange(record.payload);
-      if ('erasesErrors' in change) return;
+      if ('erasesErrors' in change || 'plannedLoss' in change) return;
       this.hasChanged ||= change.action === 'set';
       if (change.action === 'set') for (const each of this.started) this.carried.add(each);
       this.groups.change(change, record.firstCounter);
     }
-    if (record.kind === 'log-begin') this.beginAt(decodeLogBegin(record.payload).firstCounter);
+    if (record.kind === 'settings') this.changeSettings(decodeSettings(record.payload));
+    if (record.kind === 'log-begin') this.beginAt(decodeLogBegin(record.payload));
     if (record.kind !== 'events') return;
     for (const progress of progressIn(record.payload)) this.progress(decodeProgress(progress));
     for (const { id, namespace, parentId, metadata } of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
@@ -109,8 +116,28 @@ export class GroupHistory {
       );
   }
 
-  private beginAt(firstCounter: Counter): void {
+  private changeSettings({ changes, onlyFirst }: SettingsCommand): void {
+    if (!onlyFirst || this.settings === undefined) this.settings = changedSettings(this.settings, changes);
+  }
+
+  /** Checks that no retained event before a counter is unsettled, parked or being replayed. */
+  private requireFinished(before: number): void {
+    const property = 'retention keeps unfinished events';
+    if (this.state === undefined) throw new Violation(property, 'events were removed without a consumer group');
+    const unfinished = [...this.open, ...this.parked.keys(), ...this.replayed.keys()];
+    const lost = unfinished.filter((each) => each < before && !this.isRemoved(each));
+    if (lost.length > 0) throw new Violation(property, `a removal lost ${lost}`);
+  }
+
+  private beginAt({ firstCounter, finishedBefore }: LogBeginContent): void {
     if (firstCounter <= this.firstCounter) return;
+    if (this.settings?.keepUnfinished && this.settings.maxBytes === undefined) this.requireFinished(firstCounter);
+    if (finishedBefore !== undefined) {
+      this.requireFinished(finishedBefore);
+      // An erased event can still be acknowledged.
+      for (const each of this.started) if (each < finishedBefore) this.carried.add(each);
+      this.groups.settleAll([this.firstCounter, finishedBefore - 1]);
+    }
     this.firstCounter = firstCounter;
     this.groups.beginAt(firstCounter);
   }

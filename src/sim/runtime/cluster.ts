@@ -11,6 +11,7 @@ import {
 } from '../../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.js';
 import { ClusterMachine, type ClusterState } from '../../machine/cluster/index.js';
+import { decodeLogBegin } from '../../machine/stream/index.js';
 import type { Settings } from '../../raft/index.js';
 import type { QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
@@ -340,6 +341,7 @@ export class SimulatedCluster {
   private committed(record: LogRecord): void {
     if (record.kind === 'configuration') this.stats.memberChanges++;
     if (record.kind === 'log-begin') this.stats.retentions++;
+    if (record.kind === 'log-begin' && decodeLogBegin(record.payload).finishedBefore) this.stats.finishedRetentions++;
     if (record.kind === 'log-time') this.stats.logTimesSetBack++;
     this.stats.committed++;
     this.acknowledgements.committed(record);

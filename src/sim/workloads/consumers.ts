@@ -116,8 +116,9 @@ class GroupMember {
     try {
       if (stream === undefined) throw new FlotillaError('NOT_READY', 'the process is still starting');
       const { consumers } = stream;
+      const position = stream.state.settings?.keepUnfinished ? stream.first.firstCounter - 1 : 0;
       if (stream.state.groups.get(GROUP) === undefined)
-        await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position: 0 });
+        await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position });
       const handle = await consumers.join(GROUP, {
         address: 'member',
         follows: () => this.deployment?.isOld === false,

@@ -1,4 +1,4 @@
-import { type ActorId, sameInstance } from '../../base/index.js';
+import { type ActorId, type Random, sameInstance } from '../../base/index.js';
 import type { Cluster as ClusterChanges } from '../../cluster/index.js';
 import { NO_BOUND, type SettingsChanges } from '../../machine/stream/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
@@ -10,6 +10,8 @@ export interface OperatorsOptions {
   readonly gapMsMax: number;
   /** A node is added if the cluster has fewer members than this. */
   readonly membersMin: number;
+  /** Decides whether new limits keep unfinished events. Undefined if they never do. */
+  readonly holds: Random | undefined;
 }
 
 /** Simulates operators who add and remove nodes and transfer leadership, sometimes concurrently. */
@@ -60,6 +62,7 @@ export class Operators {
       maxEvents: cluster.random() < 0.7 ? cluster.between(1, 60) : NO_BOUND,
       maxBytes: cluster.random() < 0.3 ? cluster.between(1, 10_000) : NO_BOUND,
       maxAgeMs: cluster.random() < 0.3 ? cluster.between(50, 3000) : NO_BOUND,
+      ...(this.options.holds && { keepUnfinished: this.options.holds() < 0.8 }),
     };
     cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
       stream?.changeSettings(changes).catch(cluster.expectRefusal);

@@ -328,6 +328,10 @@ export class GroupStore implements StreamLog {
     return this.log.indexOfBytes(maxBytes);
   }
 
+  eventBytesFrom(index: LogIndex): Promise<number> {
+    return this.log.eventBytesFrom(index);
+  }
+
   get storedBytes(): number {
     return this.log.bytes;
   }

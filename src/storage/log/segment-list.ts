@@ -50,6 +50,12 @@ export class SegmentList {
     return segment && offset && { segment, excessBytes: excessBytes - offset.eventBytes };
   }
 
+  /** The size of the event records in a segment and all later ones. */
+  eventBytesFrom(segment: Segment): number {
+    const position = firstWhere(this.segments, ({ before }) => before.index >= segment.before.index);
+    return this.sizes.eventBytes - (this.offsets[position]?.eventBytes ?? 0);
+  }
+
   /** The segments that start after a record up to `index`, newest first. The list must not change meanwhile. */
   *backFrom(index: number): Generator<Segment> {
     for (let position = firstWhere(this.segments, ({ before }) => before.index > index) - 1; position >= 0; position--)

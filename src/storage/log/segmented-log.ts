@@ -298,6 +298,14 @@ export class SegmentedLog {
     });
   }
 
+  /** See `GroupLog.eventBytesFrom`. */
+  async eventBytesFrom(index: LogIndex): Promise<number> {
+    return this.withRepair(async () => {
+      const segment = this.segments.containing(index);
+      return this.segments.eventBytesFrom(segment) - (await segment.eventBytesBefore(index));
+    });
+  }
+
   /** Resolves when the segments that have left the log so far are deleted. */
   async removed(): Promise<void> {
     await this.removals.runRead(() => this.dropping);

@@ -227,6 +227,19 @@ export class Segment {
     return found ?? logIndex(this.tail.index + 1);
   }
 
+  /** The size of this segment's event records before one of its records. */
+  async eventBytesBefore(index: LogIndex): Promise<number> {
+    let bytes = 0;
+    await this.search(
+      (landmark) => landmark.index > index,
+      (record, eventBytes) => {
+        bytes = eventBytes;
+        return record.index >= index;
+      },
+    );
+    return bytes;
+  }
+
   /** Estimates the size of the records up to `index`. Assumes that records without events are spread evenly. */
   async bytesThrough(index: LogIndex): Promise<number> {
     const { landmarks } = this.contents instanceof SegmentContents ? this.contents : await this.footer();

@@ -10,9 +10,7 @@ import {
 } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import { firstOf } from '../base/stream-group.js';
-import type { GroupFilter } from '../lookup/due-copies.js';
-import { groupFilter, openFilter } from './group-filters.js';
-import { withOutcome } from './ledger-filter.js';
+import { missedFilter, openFilter } from './group-filters.js';
 import { parkedNamespaces } from './parked.js';
 import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from './tally.js';
 
@@ -97,12 +95,11 @@ export class Backlog {
     // restored stream has no record of an erasure that was made only in its backup.
     const recountsParked =
       group.parked > 0 && (firstCounter > 1 || erasureIndex > 0 || ancestry.counterGaps.length > 0);
-    const missedRanges = missedSpansOf(group.ledger).flatMap(({ ranges }) => ranges);
     const sets = {
       unsettled: EventSet.unsettled(group, firstCounter, end),
-      missed: new EventSet(without(mergeRanges(missedRanges), [[0, firstCounter - 1]]), end),
+      missed: missedEvents(group, firstCounter, end),
       replays: new EventSet(group.replays, end),
-      parked: new EventSet(recountsParked ? without(rangeOf(firstCounter, end), group.unparked) : [], end),
+      parked: recountsParked ? parkedEvents(group, firstCounter, end) : new EventSet([], end),
     };
     const stats = (counts: Partial<Record<Part, Count>>): CountedStats => {
       const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
@@ -125,6 +122,13 @@ export class Backlog {
   }
 }
 
-function missedFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
-  return withOutcome(groupFilter(settings.filter), ledger, 'missed');
+/** The counters from `first` to `end` at which a copy is still parked. */
+export function parkedEvents({ parked, unparked }: ConsumerGroup, first: number, end: number): EventSet {
+  return new EventSet(parked > 0 ? without(rangeOf(first, end), unparked) : [], end);
+}
+
+/** The counters from `first` on at which an event can be missed. */
+export function missedEvents({ ledger }: ConsumerGroup, first: number, end: number): EventSet {
+  const ranges = mergeRanges(missedSpansOf(ledger).flatMap((span) => span.ranges));
+  return new EventSet(without(ranges, [[0, first - 1]]), end);
 }

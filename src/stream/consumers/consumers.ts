@@ -10,8 +10,10 @@ import {
   groupKey,
   hasHashes,
   isLedgerFull,
+  jobExpiryMsOf,
   type KnownDefinitions,
   type LedgerChange,
+  type LogBeginContent,
   missedSpansOf,
   rateLimitOf,
   type StoredFilter,
@@ -20,12 +22,13 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
+import { firstOf } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
-import { limitExpiringJobs, recordExpiringReplays } from './expiring-jobs.js';
+import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './expiring-jobs.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './local-group.js';
@@ -35,6 +38,7 @@ import type { PullConsumer, PullLimits } from './pull-consumer.js';
 import type { Runner, RunnerStats } from './runner.js';
 import { RunningGroups } from './running-groups.js';
 import type { CountedLog } from './tally.js';
+import { UnfinishedEvents } from './unfinished-events.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
@@ -58,6 +62,7 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 
 /** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
+  readonly unfinished: UnfinishedEvents;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
     readonly deferred: DeferredProgress;
@@ -73,11 +78,14 @@ export class Consumers {
   private readonly updates = new SerialQueue();
   /** The consumer group whose filter or order is being changed. No runner may start for it meanwhile. */
   private regrouping: { readonly name: string; readonly ended: Promise<unknown> } | undefined;
+  /** The removal that is being committed. It never rejects. */
+  private removal: Promise<unknown> | undefined;
 
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
     this.append = append;
     this.running = new RunningGroups(options);
+    this.unfinished = new UnfinishedEvents(this.log, options.clock);
   }
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
@@ -113,7 +121,7 @@ export class Consumers {
   healthOf(state: ConsumerGroup, stats: ConsumerGroupStats): GroupHealth {
     const { group, clock } = this.options;
     const waits = this.groups.get(state.name)?.runner?.waits;
-    const maxAgeMs = group.state.machine.settings?.maxAgeMs;
+    const maxAgeMs = jobExpiryMsOf(group.state.machine.settings);
     return healthOf({ group: state, stats, waits, incarnation: group.incarnation, maxAgeMs, clock });
   }
 
@@ -128,20 +136,29 @@ export class Consumers {
   }
 
   /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
-  async removing(firstKept: number, remove: () => Promise<unknown>): Promise<void> {
-    const { group, clock } = this.options;
+  async removing(begin: LogBeginContent, remove: () => Promise<unknown>): Promise<void> {
+    const { group, clock, activeVersion } = this.options;
+    const { firstCounter: firstKept } = begin;
+    const mayLose = firstKept > (begin.finishedBefore ?? 0);
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
     const lagging = (): ConsumerGroup[] =>
       group.state.machine.groups
         .all()
         .filter(({ position, deferred, expiring }) => position < firstKept - 1 || deferred || expiring);
-    for (const state of lagging())
+    for (const state of mayLose ? lagging() : [])
       await this.localOf(state)
         .skipsOf(state)
         .prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await this.unparks.run(async () => {
       // More events may have been replayed meanwhile. If they are too many, their record triggers another check.
-      if ((await this.recordReplays(firstKept)) === firstKept) await remove();
+      if ((await this.recordReplays(firstKept)) !== firstKept) return;
+      if (mayLose && activeVersion.has(FEATURES.lostParked))
+        await recordExpiringParked(this.log, firstKept, clock.utcMs());
+      const removal = remove();
+      this.removal = removal.catch(ignoreFailure);
+      await removal.finally(() => {
+        this.removal = undefined;
+      });
     });
     // Start a runner to commit the count of skipped events. If the stream has `maxBytes`, that write could make
     // retention remove more events, so wait until a consumer joins or the state has grown large.
@@ -193,10 +210,24 @@ export class Consumers {
     const { group } = this.options;
     // A reset or deletion would fail the acknowledgements of jobs that have finished before it.
     if (change.action === 'reset' || change.action === 'delete') await this.catchUp(change.name);
+    if (group.state.machine.settings?.keepUnfinished) {
+      // A removal that is proposed after this change is rejected instead.
+      while (this.removal !== undefined) await this.removal;
+      this.requireRetained(change);
+    }
     const isNew = group.isEstablishedLeader && group.state.machine.groups.get(change.name) === undefined;
     await group.execute(groupCommand(group.self, change));
     if (change.action === 'delete') this.prune();
     else if (isNew && change.action === 'create' && rateLimitOf(change)) this.localOf(change).created();
+  }
+
+  /** Rejects a position that a removal has passed since it was chosen, because its events would count as skipped. */
+  private requireRetained(change: GroupChange): void {
+    const { group } = this.options;
+    const position = 'position' in change ? change.position : 'ledger' in change ? change.ledger?.rewindTo : undefined;
+    if (position === undefined) return;
+    if (group.state.machine.ancestry.count(position + 1, firstOf(group).firstCounter - 1) > 0)
+      throw new FlotillaError('NOT_READY', 'retention has just removed events; nothing was changed: try again');
   }
 
   private prune(): void {

@@ -1,6 +1,8 @@
 import { FlotillaError, firstWhere, LIMITS } from '../../base/index.js';
-import { type ConsumerGroup, groupCommand, isIn } from '../../machine/stream/index.js';
+import { Ordering, parkedEventOf } from '../../event/index.js';
+import { type ConsumerGroup, groupCommand, isIn, type ParkedLoss } from '../../machine/stream/index.js';
 import { firstOf } from '../base/stream-group.js';
+import { parkedEvents } from './backlog.js';
 import { parkedNamespaces } from './parked.js';
 import { type CountedLog, scanToCount } from './tally.js';
 
@@ -48,4 +50,43 @@ async function replayedCopies(log: CountedLog, { name, replays }: ConsumerGroup,
     if (!(error instanceof FlotillaError)) throw error;
   }
   return copies;
+}
+
+/**
+ * Commits how many parked events each consumer group loses by a removal. The loss takes effect with the removal, so it
+ * is counted once even if the leader changes in between.
+ */
+export async function recordExpiringParked(log: CountedLog, firstKept: number, atMs: number): Promise<void> {
+  const { group } = log;
+  for (const state of group.state.machine.groups.all()) {
+    if (state.parked === 0 && state.plannedLoss === undefined) continue;
+    const plannedLoss = { firstKept, atMs, ...(await countParked(log, state, firstKept - 1)) };
+    if (plannedLoss.count > 0 || state.plannedLoss !== undefined)
+      await group.execute(groupCommand(group.self, { action: 'set', name: state.name, plannedLoss }));
+  }
+}
+
+async function countParked(log: CountedLog, state: ConsumerGroup, last: number): Promise<Omit<ParkedLoss, 'atMs'>> {
+  const { order, orderBy, holdOnPark } = state.settings;
+  const set = parkedEvents(state, firstOf(log.group).firstCounter, last);
+  const ordering = new Ordering(orderBy);
+  const keys = new Set<string>();
+  let count = 0;
+  const [first] = set.extent[0] ?? [];
+  if (first === undefined) return { count, keys: 0 };
+  try {
+    await scanToCount(log, { namespaces: parkedNamespaces(state.name) }, [first, last], ({ events }) => {
+      for (const copy of events.filter((each) => set.has(each))) {
+        count++;
+        if (holdOnPark && keys.size < LIMITS.parkedHolds)
+          keys.add(order === 'all' ? '' : ordering.keyOf(parkedEventOf(copy).event));
+      }
+      return true;
+    });
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    // Retention must free the disk even if the log cannot be searched. The count can then be too high, but not too low.
+    count = Math.min(state.parked, log.group.state.machine.ancestry.count(first, last));
+  }
+  return { count, keys: keys.size };
 }

@@ -23,6 +23,11 @@ export function openFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
   return withOutcome(groupFilter(settings.filter), ledger, 'open');
 }
 
+/** The events that a consumer group passed before its filter matched them. */
+export function missedFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
+  return withOutcome(groupFilter(settings.filter), ledger, 'missed');
+}
+
 /** Narrows a consumer group's filter to the events of one ordering key. */
 export function keyFilter({ settings, ledger }: ConsumerGroup, ordering: Ordering, key: string): GroupFilter {
   const filter = compileStoredFilter(settings.filter);

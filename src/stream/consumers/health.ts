@@ -13,6 +13,7 @@ export interface GroupHealth {
   readonly cause?: 'max-age' | 'paused' | 'postponed';
   /** Whether retention has recently deleted unsettled events. */
   readonly hasLoss: boolean;
+  readonly hasParkedLoss: boolean;
 }
 
 interface Observed {
@@ -25,7 +26,7 @@ interface Observed {
   readonly clock: Clock;
 }
 
-type Stall = Omit<GroupHealth, 'hasLoss'>;
+type Stall = Omit<GroupHealth, 'hasLoss' | 'hasParkedLoss'>;
 
 /** An event is at risk once it has waited for this share of the stream's max-age. */
 const RISKY_AGE_SHARE = 0.75;
@@ -33,7 +34,7 @@ const RISKY_AGE_SHARE = 0.75;
 export function healthOf(observed: Observed): GroupHealth {
   const { group, stats, waits, clock } = observed;
   const hasLoss = stats.skipped > group.skipped || isRecentLoss((waits ?? group).skippedMs, clock);
-  return { ...stallOf(observed), hasLoss };
+  return { ...stallOf(observed), hasLoss, hasParkedLoss: isRecentLoss(group.parkedLoss?.atMs, clock) };
 }
 
 function stallOf(observed: Observed): Stall {

@@ -228,7 +228,7 @@ export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {
 }
 
 /** Trims a range to its first and last counters that are in `ranges`. Returns undefined if they do not overlap. */
-function overlap(ranges: readonly CounterRange[], [first, last]: CounterRange): CounterRange | undefined {
+export function overlap(ranges: readonly CounterRange[], [first, last]: CounterRange): CounterRange | undefined {
   const lowest = ranges[firstWhere(ranges, (range) => range[1] >= first)];
   const highest = ranges[firstWhere(ranges, (range) => range[0] > last) - 1];
   if (lowest === undefined || highest === undefined || lowest[0] > last) return undefined;

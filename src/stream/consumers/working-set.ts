@@ -4,6 +4,7 @@ import {
   type ConsumerGroup,
   type CounterRange,
   firstUncountedOf,
+  jobExpiryMsOf,
   mergeRanges,
   without,
 } from '../../machine/stream/index.js';
@@ -204,7 +205,7 @@ export class WorkingSet {
   /** Whether the stream's max-age will delete an event before its backoff ends. */
   expiresInBackoff({ history, storedMs }: OpenEvent): boolean {
     const { log, clock } = this.source;
-    const maxAgeMs = log.group.state.machine.settings?.maxAgeMs;
+    const maxAgeMs = jobExpiryMsOf(log.group.state.machine.settings);
     if (maxAgeMs === undefined || history === undefined) return false;
     const leftMs = history.retryAtMs - clock.nowMs();
     return leftMs > 0 && clock.utcMs() + leftMs > storedMs + maxAgeMs;

@@ -41,6 +41,30 @@ describe('the console on a secured cluster', () => {
     await clientOf().deleteStream('jobs');
   });
 
+  it('keeps unfinished jobs, and reports what holds retention and what was lost', async () => {
+    await clientOf().createStream('jobs');
+    const jobs = clientOf('jobs');
+    await jobs.produce({ namespace: '/a' });
+    for await (const delivery of jobs.group('ocr').deliveries()) {
+      await delivery.park('unreadable');
+      break;
+    }
+    await jobs.append([{ namespace: '/b' }, { namespace: '/c' }]);
+    await using tab = await openAsAdmin('#/streams');
+    await tab.link('Settings', tab.row('jobs')).click();
+    await tab.submit('Edit retention', { 'Maximum events': '3', 'Keep unfinished jobs': true });
+    await tab.dialog.getByRole('textbox').fill('jobs');
+    await tab.submit(undefined);
+    await until('the setting is stored', async () => (await jobs.stream()).settings.keepUnfinished);
+    await jobs.produce({ namespace: '/d' });
+    await tab.sees(/Consumer group ocr keeps 4 events .* 1\.1 is parked/, tab.card('Retention'));
+    await tab.checkAccessibility();
+    await jobs.setStream({ maxBytes: 1 });
+    await tab.go('#/streams/jobs/groups/ocr');
+    await tab.sees('Retention has deleted 1 parked event');
+    await clientOf().deleteStream('jobs');
+  });
+
   it('asks before a retention change deletes events', async () => {
     await clientOf().createStream('logs');
     const logs = clientOf('logs');

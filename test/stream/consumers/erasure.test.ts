@@ -4,16 +4,10 @@ import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
 import { EventSet } from '../../../src/stream/consumers/tally.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { compileErasureSelector, type LogRecord, sha256Hex } from '../../../src/wire/index.js';
+import { type LogRecord, sha256Hex } from '../../../src/wire/index.js';
 import { TestGroup } from './test-group.js';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
-
-async function erase(group: TestGroup, glob: string): Promise<void> {
-  const selector = compileErasureSelector({ filter: { globs: [glob] } });
-  const erasing = group.stream.eraser.erase({ selector, account: '', reason: '' });
-  await Promise.all([erasing, group.cluster.advance(500)]);
-}
 
 async function purgedLog({ stream }: TestGroup): Promise<LogRecord[]> {
   const records: LogRecord[] = [];
@@ -31,7 +25,7 @@ test("an erasure removes a deferred namespace's cursor, and the other cursors su
   assert.deepEqual(await group.work(await group.join(), isStuck, 5000), [301]);
   assert.deepEqual(group.state.deferred?.map(([name]) => name).sort(), ['/stuck/ann', '/stuck/bob']);
 
-  await erase(group, '/stuck/ann');
+  await group.erase('/stuck/ann');
   await group.failOver();
   assert.equal((await group.stats()).backlog, 150);
   const member = await group.join();
@@ -56,7 +50,7 @@ test('an erasure clears the last errors of other events, which may quote it', as
   const errors = async () =>
     (await group.run(group.stream.consumers.jobs('a', 10, () => true))).map(({ lastError }) => lastError);
   assert.deepEqual(await errors(), ['Ann has no address', 'Ann has no address']);
-  await erase(group, '/ann');
+  await group.erase('/ann');
   assert.deepEqual(await errors(), ['']);
 });
 
@@ -67,7 +61,7 @@ test('after an erasure, a backlog is recounted only near the erased events', asy
   const group = await TestGroup.create();
   for (let order = 0; order < 20; order++) await group.append([`/orders/${order}`, '/other']);
   assert.equal((await group.stats()).backlog, 40);
-  await erase(group, '/orders/7');
+  await group.erase('/orders/7');
   const counted = context.mock.method(EventSet.prototype, 'has').mock;
   assert.deepEqual([(await group.stats()).backlog, counted.callCount()], [39, 1]);
 });

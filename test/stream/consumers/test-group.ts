@@ -17,7 +17,7 @@ import type {
   Settlement,
   Stream,
 } from '../../../src/stream/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
 
@@ -147,6 +147,12 @@ export class TestGroup {
   async retain(maxEvents: number): Promise<void> {
     await this.run(this.stream.changeSettings({ maxEvents }));
     await this.cluster.advance(1500);
+  }
+
+  async erase(glob: string): Promise<void> {
+    const selector = compileErasureSelector({ filter: { globs: [glob] } });
+    const erasing = this.stream.eraser.erase({ selector, account: '', reason: '' });
+    await Promise.all([erasing, this.cluster.advance(500)]);
   }
 
   async failOver(): Promise<void> {

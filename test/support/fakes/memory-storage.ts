@@ -221,6 +221,11 @@ class MemoryLog implements GroupLog {
     return last === undefined ? undefined : logIndex(last.index + 1);
   }
 
+  async eventBytesFrom(index: LogIndex): Promise<number> {
+    const records = this.disk.records.filter((record) => record.kind === 'events' && record.index >= index);
+    return records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+  }
+
   get storedBytes(): number {
     return this.disk.records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
   }

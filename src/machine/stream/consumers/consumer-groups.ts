@@ -26,6 +26,7 @@ import type { GroupChange, GroupProgress, LedgerChange, Unparking } from './grou
 import {
   type ConsumerGroup,
   type FailedEvent,
+  firstUncountedOf,
   type GroupSettings,
   groupKey,
   isWebhook,
@@ -156,6 +157,8 @@ export class ConsumerGroups {
       const added = change.expiring.filter((copy) => isIn(group.replays, copy));
       const all = [...new Set(added.concat(group.expiring ?? []))].sort((left, right) => left - right);
       this.groups.set(key, withExpiring(group, all));
+    } else if (change.action === 'set' && change.plannedLoss !== undefined) {
+      this.groups.set(key, { ...group, plannedLoss: change.plannedLoss });
     } else if (change.action === 'set') {
       const { ledger, known, isPaused } = change;
       const moved =
@@ -221,12 +224,28 @@ export class ConsumerGroups {
     return isChanged;
   }
 
+  /** Settles a range without unfinished events in every consumer group, so that its removal does not count as a loss. */
+  settleAll([first, last]: CounterRange): void {
+    for (const [key, group] of this.groups) {
+      const ranges = withRange(group.settled, [first, last]);
+      const position = rangeAt(ranges, group.position + 1)?.[1] ?? group.position;
+      const next = { ...group, position, settled: withoutEntries(ranges, [0, position]) };
+      // Losses before the range may still be uncounted.
+      const uncounted = firstUncountedOf(group);
+      if (uncounted >= first && uncounted <= last) next.countedBefore = last + 1;
+      // An erased event may have failed.
+      next.failed = failedAfter(group, next, { settled: [[first, last]], failed: [] }, 0);
+      this.groups.set(key, next);
+    }
+  }
+
   /** Drops the ledger entries and the ranges of parked copies that lie before the new start of the stream. */
   beginAt(firstCounter: Counter): void {
     this.#changes++;
     const before: CounterRange[] = [[0, firstCounter - 1]];
     for (const [key, stored] of this.groups) {
-      const group = withLedger(stored, stored.ledger && retainedFrom(stored.ledger, firstCounter));
+      const ledger = stored.ledger && retainedFrom(stored.ledger, firstCounter);
+      const group = withLedger(afterPlannedLoss(stored, firstCounter), ledger);
       this.groups.set(key, group);
       if (group.unparked.length === 0 && group.replays.length === 0) continue;
       const unchecked = this.uncheckedThrough.get(key);
@@ -336,6 +355,14 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
   );
   if (rewindTo === undefined) return next;
   return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
+}
+
+function afterPlannedLoss(stored: StoredGroup, firstCounter: number): StoredGroup {
+  if (stored.plannedLoss === undefined) return stored;
+  const { plannedLoss: planned, ...group } = stored;
+  if (planned.firstKept !== firstCounter || planned.count === 0) return group;
+  const { count = 0, keys = 0 } = group.parkedLoss ?? {};
+  return { ...group, parkedLoss: { count: count + planned.count, keys: keys + planned.keys, atMs: planned.atMs } };
 }
 
 function withCompactLedger(group: StoredGroup): StoredGroup {

@@ -31,6 +31,20 @@ export interface GroupSettings extends Readonly<Record<GroupSettingName, number>
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
 
+/** Parked events whose copies retention has deleted. Requires cluster version 8. */
+export interface ParkedLoss {
+  readonly count: number;
+  /** The number of ordering keys that they held. The keys are event content, so they are not stored. */
+  readonly keys: number;
+  /** The time of the last loss, in UTC milliseconds. */
+  readonly atMs: number;
+}
+
+/** The loss that takes effect if the next removal is the one that keeps the events from `firstKept` on. */
+export interface PlannedLoss extends ParkedLoss {
+  readonly firstKept: number;
+}
+
 /** The replicated state of a consumer group. */
 export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly name: string;
@@ -76,6 +90,8 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   /** When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
   readonly skippedMs?: number;
   readonly rateUsage?: RateUsage;
+  readonly parkedLoss?: ParkedLoss;
+  readonly plannedLoss?: PlannedLoss;
 }
 
 /** A consumer group whose events the stream's leader sends to a URL. */
@@ -114,7 +130,10 @@ export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter:
 }
 
 /** The lowest counter at which a deferred key may lose an event that `skipped` does not include, or infinity. */
-export function firstUncountedOf({ countedBefore = 0, deferred = [] }: ConsumerGroup, cursors = deferred): number {
+export function firstUncountedOf(
+  { countedBefore = 0, deferred = [] }: Pick<ConsumerGroup, 'countedBefore' | 'deferred'>,
+  cursors = deferred,
+): number {
   return Math.max(countedBefore, Math.min(...cursors.map(([, next]) => next)));
 }
 

@@ -184,6 +184,8 @@ export interface Group {
   postponed: number;
   heldKeys: number;
   blockedReason: string;
+  parkedLost: number;
+  releasedKeys: number;
 }
 
 export interface GroupMember {
@@ -1778,6 +1780,8 @@ function createBaseGroup(): Group {
     postponed: 0,
     heldKeys: 0,
     blockedReason: "",
+    parkedLost: 0,
+    releasedKeys: 0,
   };
 }
 
@@ -1851,6 +1855,12 @@ export const Group: MessageFns<Group> = {
     }
     if (message.blockedReason !== "") {
       writer.uint32(186).string(message.blockedReason);
+    }
+    if (message.parkedLost !== 0) {
+      writer.uint32(192).int64(message.parkedLost);
+    }
+    if (message.releasedKeys !== 0) {
+      writer.uint32(200).int64(message.releasedKeys);
     }
     return writer;
   },
@@ -2050,6 +2060,22 @@ export const Group: MessageFns<Group> = {
             }
 
             message.blockedReason = reader.string();
+            continue;
+          }
+          case 24: {
+            if (tag !== 192) {
+              break;
+            }
+
+            message.parkedLost = longToNumber(reader.int64());
+            continue;
+          }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.releasedKeys = longToNumber(reader.int64());
             continue;
           }
         }

@@ -8,6 +8,12 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { StreamAncestry } from "./event.js";
 
+export enum KeepUnfinished {
+  UNSPECIFIED = 0,
+  ON = 1,
+  OFF = 2,
+}
+
 export enum ViolationPolicy {
   UNSPECIFIED = 0,
   REFUSE = 1,
@@ -21,6 +27,7 @@ export interface StreamSettings {
   schemas: EventSchema[];
   violationPolicy: ViolationPolicy;
   writer: StreamWriter | undefined;
+  keepUnfinished: KeepUnfinished;
 }
 
 export interface StreamWriter {
@@ -46,6 +53,15 @@ export interface StreamInfo {
   replicas: Replica[];
   snapshots: SnapshotUsage | undefined;
   ancestry: StreamAncestry | undefined;
+  retentionHold: RetentionHold | undefined;
+}
+
+export interface RetentionHold {
+  group: string;
+  eventId: string;
+  state: string;
+  events: number;
+  bytes: number;
 }
 
 export interface SnapshotUsage {
@@ -124,7 +140,15 @@ export interface PreviewRetentionResponse {
 }
 
 function createBaseStreamSettings(): StreamSettings {
-  return { maxEvents: 0, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined };
+  return {
+    maxEvents: 0,
+    maxBytes: 0,
+    maxAgeMs: 0,
+    schemas: [],
+    violationPolicy: 0,
+    writer: undefined,
+    keepUnfinished: 0,
+  };
 }
 
 export const StreamSettings: MessageFns<StreamSettings> = {
@@ -146,6 +170,9 @@ export const StreamSettings: MessageFns<StreamSettings> = {
     }
     if (message.writer !== undefined) {
       StreamWriter.encode(message.writer, writer.uint32(50).fork()).join();
+    }
+    if (message.keepUnfinished !== 0) {
+      writer.uint32(56).int32(message.keepUnfinished);
     }
     return writer;
   },
@@ -209,6 +236,14 @@ export const StreamSettings: MessageFns<StreamSettings> = {
             }
 
             message.writer = StreamWriter.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.keepUnfinished = reader.int32() as any;
             continue;
           }
         }
@@ -342,6 +377,7 @@ function createBaseStreamInfo(): StreamInfo {
     replicas: [],
     snapshots: undefined,
     ancestry: undefined,
+    retentionHold: undefined,
   };
 }
 
@@ -385,6 +421,9 @@ export const StreamInfo: MessageFns<StreamInfo> = {
     }
     if (message.ancestry !== undefined) {
       StreamAncestry.encode(message.ancestry, writer.uint32(162).fork()).join();
+    }
+    if (message.retentionHold !== undefined) {
+      RetentionHold.encode(message.retentionHold, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -504,6 +543,104 @@ export const StreamInfo: MessageFns<StreamInfo> = {
             }
 
             message.ancestry = StreamAncestry.decode(reader, reader.uint32());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.retentionHold = RetentionHold.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetentionHold(): RetentionHold {
+  return { group: "", eventId: "", state: "", events: 0, bytes: 0 };
+}
+
+export const RetentionHold: MessageFns<RetentionHold> = {
+  encode(message: RetentionHold, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== "") {
+      writer.uint32(10).string(message.group);
+    }
+    if (message.eventId !== "") {
+      writer.uint32(18).string(message.eventId);
+    }
+    if (message.state !== "") {
+      writer.uint32(26).string(message.state);
+    }
+    if (message.events !== 0) {
+      writer.uint32(32).uint64(message.events);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(40).uint64(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetentionHold {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetentionHold();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.group = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.eventId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.events = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
             continue;
           }
         }

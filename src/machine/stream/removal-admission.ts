@@ -1,0 +1,21 @@
+import { FlotillaError, type LogIndex, type Term } from '../../base/index.js';
+import type { Decision } from '../state-machine.js';
+import type { LogBeginCommand, StreamCommand } from './commands.js';
+
+/** Rejects a removal if the settings or consumer groups that it was based on have changed, even if that is unapplied. */
+export class RemovalAdmission {
+  private settingsIndex = 0;
+  private groupsIndex = 0;
+
+  decide({ basis, dependsOnGroups }: LogBeginCommand, term: Term): Decision {
+    const changedIndex = Math.max(this.settingsIndex, dependsOnGroups ? this.groupsIndex : 0);
+    if (basis === undefined || (basis.term === term && basis.index >= changedIndex)) return { kind: 'append' };
+    const error = new FlotillaError('CONDITION_FAILED', 'the settings or the consumer groups changed before a removal');
+    return { kind: 'refuse', error, isCertain: true };
+  }
+
+  appended(command: StreamCommand, index: LogIndex): void {
+    if (command.kind === 'settings') this.settingsIndex = index;
+    else if (command.kind === 'group' && command.mayAddJobs) this.groupsIndex = index;
+  }
+}
