@@ -25,7 +25,7 @@ import type { UnsentResponses } from './flow-control.js';
 import { PREFIX_BYTES } from './framing.js';
 import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
-import { rejectStream, resetStream, withCode } from './status.js';
+import { endAsUnavailable, rejectStream, resetStream, withCode } from './status.js';
 
 /** Node's memory overhead for each chunk of a message. */
 const PIECE_OVERHEAD_BYTES = 256;
@@ -149,7 +149,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   get closed(): boolean {
-    return this.stream.closed;
+    return this.state === 'closed' || this.stream.closed;
   }
 
   get rstCode(): number {
@@ -187,6 +187,14 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   /** Resets the stream immediately, discarding unsent responses. */
   close(code: number): void {
     resetStream(this.stream, code);
+  }
+
+  /** Ends the call without waiting for its handler, to which the caller appears to have left. */
+  interrupt(reason: string): void {
+    // A call that has ended is only waiting to deliver its real status.
+    if (this.closed || !this.isWritable) return;
+    endAsUnavailable(this.stream, reason);
+    this.onClose();
   }
 
   sendTrailers(headers: OutgoingHttpHeaders): void {
@@ -410,6 +418,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** After this, `take` returns `CALLER_GONE` for any placeholders that grpc-js still delivers. */
   private onClose(): void {
+    if (this.state === 'closed') return;
     this.dropAll();
     this.state = 'closed';
     const { scheduler, connection, responseStream } = this.options;

@@ -171,10 +171,8 @@ export class Inbound {
     for (const stream of this.streams.values()) this.reauthenticateCall(stream);
   }
 
-  /** Other reset codes would tell a client that it has cancelled the call, or that the call has not started. */
-  interruptCalls(isSelected: (path: string) => boolean): void {
-    for (const stream of this.streams.values())
-      if (isSelected(stream.path)) stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+  interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
+    for (const stream of this.streams.values()) if (isSelected(stream.path)) stream.interrupt(reason);
   }
 
   /** Returns a `performance.now()` time before which nothing on this call was sent. */

@@ -173,7 +173,7 @@ export class RpcServer {
 
   /** Ends the open calls of the selected methods like a lost connection, without waiting for their handlers. */
   interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
-    this.inbound.interruptCalls(isSelected);
+    this.inbound.interruptCalls(reason, isSelected);
     this.local.disconnect(reason, (_, path) => isSelected(path));
   }
 

@@ -60,6 +60,11 @@ export function resetStream(stream: ServerHttp2Stream, code: number): void {
   stream.destroy();
 }
 
+const RESPONSE_HEADERS = {
+  [constants.HTTP2_HEADER_STATUS]: constants.HTTP_STATUS_OK,
+  [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc+proto',
+};
+
 /** Fails a stream directly, bypassing grpc-js. `headers` override those derived from the error. */
 export function rejectStream(stream: ServerHttp2Stream, error: unknown, headers: OutgoingHttpHeaders = {}): void {
   stream.on('error', () => undefined);
@@ -70,12 +75,7 @@ export function rejectStream(stream: ServerHttp2Stream, error: unknown, headers:
     return;
   }
   const { code, details, metadata } = statusFromError(error);
-  const answer = {
-    [constants.HTTP2_HEADER_STATUS]: constants.HTTP_STATUS_OK,
-    [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc+proto',
-    [STATUS_HEADER]: code,
-    'grpc-message': encodeURI(details),
-  };
+  const answer = { ...RESPONSE_HEADERS, [STATUS_HEADER]: code, 'grpc-message': encodeURI(details) };
   stream.respond({ ...answer, ...metadata.toHttp2Headers(), ...headers }, { endStream: true });
 }
 
@@ -87,6 +87,19 @@ export function withCode(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
 }
 
 const STATUS_HEADER = 'grpc-status';
+
+/**
+ * Ends a call with the status of a lost connection, after the responses that it has already sent. A reset has no code
+ * for that: gRPC takes the others to mean a bug, a cancellation or a call that has not started. The status has no
+ * Flotilla code, so that clients treat the outcome as unknown and turn to another node.
+ */
+export function endAsUnavailable(stream: ServerHttp2Stream, reason: string): void {
+  const status = { [STATUS_HEADER]: GrpcStatus.UNAVAILABLE, 'grpc-message': encodeURI(reason) };
+  // Discard the rest of the request.
+  stream.resume();
+  if (stream.headersSent) stream.once('wantTrailers', () => stream.sendTrailers(status)).end();
+  else stream.respond({ ...RESPONSE_HEADERS, ...status }, { endStream: true });
+}
 
 /**
  * Error codes for statuses without a Flotilla code, which come from grpc-js on either side or from a proxy. An

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { once as firstEvent } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { Client, credentials, status as grpcStatus } from '@grpc/grpc-js';
+import { proto } from '../../../src/wire/index.js';
 import { SteadyLoads } from '../../support/clients/steady-loads.js';
 import { HeldIo } from '../../support/faults/held-io.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -23,6 +26,15 @@ test(
     const loads = await SteadyLoads.start(client);
     context.after(() => loads.stop());
 
+    await client.group('plain', { glob: '/none' }).create();
+    const generated = new Client(victim.address, credentials.createInsecure());
+    context.after(() => generated.close());
+    const worker = generated.makeBidiStreamRequest('/flotilla.v1.GroupService/Consume', Buffer.from, Buffer.from);
+    const join = { ...proto.JoinGroup.decode(new Uint8Array(0)), group: 'plain' };
+    worker.write(proto.ConsumeRequest.encode({ request: { $case: 'join', value: join }, credit: 0 }).finish());
+    await firstEvent(worker, 'data');
+    const workerEnd = firstEvent(worker, 'error');
+
     io.hold(victim, 'sync');
     const once = () =>
       cluster.client({ hosts: victim.address }).append([{ namespace: '/once' }], { idempotencyKey: 'k' });
@@ -32,6 +44,7 @@ test(
     assert.equal((await waiting).status, 503);
     assert.equal((await retried).id, id);
     await loads.progress();
+    assert.equal(grpcStatus[(await workerEnd)[0].code], 'UNAVAILABLE');
 
     assert.deepEqual(await victim.readiness(), {
       status: 503,
