@@ -274,7 +274,7 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
     checked: 'credential glob ignoreCase anyOf globs subtrees templates channel events',
     narrows: 'exclude type types tag tags where last latest limit occurredSince occurredUntil',
     stored: 'consumerName acknowledge retry postpone deliveryId afterMs error park reason release extend',
-    position: 'startAfter incarnation endBefore endAt since until fromNow onGap',
+    position: 'startAfter incarnation endBefore endAt since until fromNow onGap checkpoints',
     transport: 'op id ref credit count stop backwards',
   },
   'NamespaceService/ListNamespaces': { checked: 'prefix', narrows: 'countLimit' },

@@ -4,8 +4,11 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { isRemoved } from '../support/clients/removed-event.js';
 import { blocksOf } from '../support/docs.js';
 import { type Cluster, withReadyCluster } from '../support/processes/cluster.js';
+import { CommandProcess } from '../support/processes/command-process.js';
+import { until } from '../support/until.js';
 import { ROOT, run } from './packed-package.js';
 
 /** A Python with grpcio and grpcio-tools. On Debian, install python3-grpcio and python3-grpc-tools. */
@@ -30,6 +33,26 @@ test(
     const { blocks, enter } = await prepare(cluster, context);
     const [command, ...lines] = blocks.find(({ language }) => language === 'console')?.text.split('\n') ?? [];
     assert.equal(await enter(command?.replace('$ ', '')), lines.join('\n'));
+  }),
+);
+
+test(
+  'the Python tail resumes after a restart, although retention has deleted its last event',
+  withReadyCluster({ nodes: 1, args: ['--max-events', '100'] }, async (cluster, context) => {
+    const { folder } = await prepare(cluster, context);
+    const client = cluster.client();
+    const tail = new CommandProcess(PYTHON, [join(folder, 'follow.py')], {});
+    const printed = (text: string) =>
+      until(`it prints ${text}`, () => tail.stdout === text, { state: () => tail.stderr });
+    const { id } = await client.produce({ namespace: '/alarms/1' });
+    await printed('/alarms/1\n');
+    for (let batch = 0; batch < 50; batch++)
+      await client.append(Array.from({ length: 20 }, () => ({ namespace: '/other' })));
+    await until('retention has deleted the alarm', () => isRemoved(client, id));
+    await cluster.node(1).kill('SIGTERM');
+    await cluster.start();
+    await client.produce({ namespace: '/alarms/2' });
+    await printed('/alarms/1\n/alarms/2\n');
   }),
 );
 

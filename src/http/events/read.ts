@@ -230,7 +230,7 @@ async function sendCloudEvents(
 function eventStream(events: EventUseCases, request: Request, query: ReadQuery): TypedResponse<never> {
   const lastId = request.headers['last-event-id'];
   const isResumed = typeof lastId === 'string' && lastId !== '';
-  const begin = { ...readOf(request.names, query, request.warn), tail: true, nonDurable: true };
+  const begin = { ...readOf(request.names, query, request.warn), tail: true, nonDurable: true, checkpoints: true };
   const terms = isResumed ? resumed(begin, lastId) : begin;
   let isInState = terms.latest === true;
   let isFromNow = terms.fromNow === true;
@@ -255,6 +255,8 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
           if (!isInState) return undefined;
           isInState = false;
           return send(`id: ${caughtUpPosition(terms, endId) ?? NO_EVENT}\n\n`);
+        case 'checkpoint':
+          return send(`id: ${formatEventId(part.id)}\n\n`);
         case 'non-durable':
           return send(textOfNonDurable(part));
         default:

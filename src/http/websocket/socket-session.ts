@@ -39,6 +39,7 @@ export const MESSAGES = {
       group: TEXT,
       consumerName: TEXT,
       credit: COUNT,
+      checkpoints: { type: 'boolean' },
     },
     required: ['id'],
     emptyTermOf: ({ glob, type, ...terms }) =>
@@ -182,13 +183,16 @@ export class SocketSession {
     const options = { id, service, caller, socket, onGap: query.onGap };
     if (group !== undefined && Object.keys(query).length > 0)
       throw invalidArgument(`${Object.keys(query)[0]}: a group has its own filter and position`);
-    const { tag = [], tags = [] } = query;
+    const { tag = [], tags = [], checkpoints = false } = query;
     const read = { ...query, tag: [...tag, ...tags] };
     if (group === undefined && consumerName !== undefined) throw invalidArgument('consumerName: requires a group');
     const member = { stream, address, ...(consumerName && { consumerName }) };
     const subscription =
       group === undefined
-        ? new TailSubscription({ ...options, credit: credit ?? Number.POSITIVE_INFINITY }, readOf({ stream }, read))
+        ? new TailSubscription(
+            { ...options, credit: credit ?? Number.POSITIVE_INFINITY },
+            { checkpoints, ...readOf({ stream }, read) },
+          )
         : new GroupSubscription({ ...options, credit: credit ?? GROUP_CREDIT }, { group, ...member });
     const ending = new AbortController();
     this.subscriptions.set(id, { of: subscription, ending });

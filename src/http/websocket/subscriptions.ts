@@ -1,5 +1,5 @@
 import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
+import { type Event, formatEventId } from '../../event/index.js';
 import type { MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
@@ -60,6 +60,7 @@ export class TailSubscription implements Subscription {
           return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
         }
         if (part.kind === 'caught-up') return socket.send({ op: 'caught-up', id, position });
+        if (part.kind === 'checkpoint') return socket.send({ op: 'checkpoint', id, position: formatEventId(part.id) });
         if (part.kind === 'non-durable')
           return socket.send({
             op: 'non-durable',
