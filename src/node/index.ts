@@ -8,10 +8,12 @@ export type {
 } from '../telemetry/index.js';
 export {
   /** @deprecated Use `open()` and its options. */
-  createLogging,
-  /** @deprecated Use `open()` and its options. */
   createMetrics,
 } from '../telemetry/index.js';
+export {
+  /** @deprecated Use `open()` and its options. */
+  createLogging,
+} from './compat/logging.js';
 export {
   type BackupRun,
   type BackupSummary,

@@ -51,9 +51,6 @@ export interface Logging {
 /**
  * Creates a node's loggers. Each line is a JSON object with `time` (ISO 8601 UTC), `level`, `module`, `actor`, any
  * additional fields and `msg`. Throws if the log file cannot be opened.
- *
- * @example
- * const logging = createLogging({ levels: config.logLevels, destination: config.logDestination, actor: 1 });
  */
 export function createLogging({ levels, destination, actor, onDrop }: LoggingOptions): Logging {
   const sink = new LogSink(targetOf(destination), onDrop);

@@ -5,6 +5,7 @@ import { FlotillaError } from '../../src/base/index.js';
 import { type ClientOptions, FlotillaClient, type Retry } from '../../src/client/index.js';
 import { failureToProto } from '../../src/wire/index.js';
 import { startFixture } from '../rpc/rpc-fixture.js';
+import { captureCodedWarnings } from '../support/warnings.js';
 
 const EVENT = { namespace: '/a' };
 const ENTRY = {
@@ -57,6 +58,13 @@ test('a resend is reported to onRetry and on the receipt', async (context) => {
     retries.map(({ events, cause }) => [events, cause.code]),
     [[2, 'OUTCOME_UNKNOWN']],
   );
+});
+
+test('an append succeeds if its onRetry rejects', async (context) => {
+  const warnings = captureCodedWarnings(context);
+  const { client } = await connect(context, { onRetry: () => Promise.reject(new Error('down')) });
+  assert.equal((await client.append([EVENT, EVENT])).count, 2);
+  assert.deepEqual(warnings, ['FLOTILLA_CALLBACK_FAILED: onRetry failed: down']);
 });
 
 test('with onUnknown "fail" the call rejects and its events are not resent', async (context) => {

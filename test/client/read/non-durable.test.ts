@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { contextOf } from '../../../src/client/client-options.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
+import { until } from '../../support/until.js';
+import { captureCodedWarnings } from '../../support/warnings.js';
 
 test('a non-durable event has no id, does not advance the position, and reports the drop count', () => {
   const dropped: number[] = [];
@@ -19,4 +21,13 @@ test('a non-durable event has no id, does not advance the position, and reports 
   ]);
   assert.deepEqual([taken?.[0]?.id, taken?.[0]?.durable, dropped], ['', false, [3]]);
   assert.deepEqual([read.complete, read.request().startAfter, read.request().limit], [false, '', 1]);
+});
+
+test('a read continues if its onDropped rejects', async (context) => {
+  const warnings = captureCodedWarnings(context);
+  const onDropped = () => Promise.reject(new Error('down'));
+  const read = new EventRead(contextOf({ stream: 's' }), { tail: true, nonDurable: true, onDropped });
+  read.take({ content: { $case: 'nonDurable', value: { events: [], dropped: 3 } } }, 'a:1');
+  await until('it has warned', () => warnings.length > 0);
+  assert.deepEqual([warnings, read.complete], [['FLOTILLA_CALLBACK_FAILED: onDropped failed: down'], false]);
 });
