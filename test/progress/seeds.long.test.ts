@@ -14,5 +14,6 @@ for (let seed = 1; seed <= scaled(6, 40); seed++) {
   test(`every load progresses: npm run faults -- progress ${args.join(' ')}`, async ({ signal }) => {
     const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...args], { signal });
     assert.match(stdout, /"result":"every load progressed"/);
+    assert.equal(/"pauses":[1-9]/.test(stdout), seed % 4 >= 2, "only these seeds reach a busy leader's pause");
   });
 }

@@ -21,12 +21,15 @@ export class Host {
   private readonly config: ServerConfig;
   private readonly network: Network;
   private readonly random: Random;
+  /** Virtual time has no load, so half of the seeds claim it. Those cover both kinds of stream. */
+  private readonly isBusy: boolean;
 
   constructor(config: ServerConfig, network: Network, seed: number) {
     this.config = config;
     this.network = network;
     this.address = formatAddress(config.advertise);
     this.random = seededRandom(seed + config.actor);
+    this.isBusy = seed % 4 >= 2;
     this.disk = new HangingDisk(this.random);
     network.servers.set(this.address, () => this.node?.server);
   }
@@ -39,6 +42,7 @@ export class Host {
       utcMs: () => Date.now() + this.clockOffsetMs,
       after: (delayMs, run) => systemClock.after(delayMs, () => isAlive() && run()),
       soon: (run) => systemClock.soon(() => isAlive() && run()),
+      isBusy: () => this.isBusy,
     };
     const ballast: Ballast = {
       bytes: 0,

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { Command, Option } from 'commander';
 import { seededRandom } from '../../../src/base/index.js';
+import { Pacer } from '../../../src/stream/matching/pacer.js';
 import { pick } from '../mixed/fault-context.js';
 import { atLeast } from '../mixed/option-values.js';
 import { Cluster } from './cluster.js';
@@ -44,6 +45,7 @@ export async function progressRun(args: readonly string[]): Promise<void> {
   print({ seed, count });
   const random = seededRandom(seed);
   seedEntropy(~seed);
+  const pauses = countPauses();
   cluster = await Cluster.start(seed, history.path);
   const progress = new Progress(history);
   const { jobs, finish } = await startWorkload(cluster, progress);
@@ -56,7 +58,7 @@ export async function progressRun(args: readonly string[]): Promise<void> {
     print({ round, fault, ...(await inject({ cluster, history, progress, jobs }, fault, random() * 2 ** 31)) });
   }
   await progress.require();
-  print({ result: 'every load progressed', seed, faults: count, events: await finish() });
+  print({ result: 'every load progressed', seed, faults: count, events: await finish(), pauses: pauses() });
   history.discard();
 }
 
@@ -94,6 +96,17 @@ async function inject({ cluster, history, progress, jobs }: Run, fault: string, 
   // Otherwise the next fault strikes while clients recover, and its check covers both.
   if (random() < 0.25) await endure();
   return { role, variant, longestWaitMs };
+}
+
+/** Counts the consumers that had to wait for the end of a busy leader's pause. */
+function countPauses(): () => number {
+  const { add } = Pacer.prototype;
+  let count = 0;
+  Pacer.prototype.add = function (sleeper) {
+    if (this.isPausing) count++;
+    add.call(this, sleeper);
+  };
+  return () => count;
 }
 
 function print(row: object): void {
