@@ -60,7 +60,7 @@ test('a read that hangs withdraws the node until it returns, although writes suc
   assert.deepEqual(lines, []);
   await pass(1100);
   assert.deepEqual(changes, ['withdrew']);
-  assert.match(lines[0], /^the disk hangs: reading \/data\/index did not finish within 5 s/);
+  assert.match(lines[0], /^the disk hangs: reading \/data\/index did not finish within 5 s; .*thread pool/);
   await pass(53_000);
   assert.deepEqual(changes, ['withdrew']);
   await pass(3000);

@@ -55,7 +55,9 @@ export class DiskMonitor {
   get problem(): string | undefined {
     if (this.hang === undefined) return undefined;
     const { verb, path } = this.hang.operation;
-    return `the disk hangs: ${verb} ${path} did not finish within ${LIMITS.diskHangMs / 1000} s`;
+    // An operation's age includes its time in libuv's queue.
+    const otherCause = "if the disk is healthy, other work in this process keeps libuv's thread pool busy";
+    return `the disk hangs: ${verb} ${path} did not finish within ${LIMITS.diskHangMs / 1000} s; ${otherCause}`;
   }
 
   /** Measures a small durable write. Concurrent callers share it, so a hung disk blocks only one thread. */
