@@ -28,6 +28,7 @@ const LAYERS = [
   'src/schema',
   'src/objects',
   'src/platform',
+  'src/outside',
   'src/async',
   'src/machine',
   'src/raft',
@@ -235,6 +236,13 @@ module.exports = {
       severity: 'error',
       from: { path: '^src/async/' },
       to: { pathNot: '^src/(async|base)/' },
+    },
+    {
+      name: 'one-way-to-look-up-names',
+      comment: "resolve names through src/outside, which limits their share of libuv's threads",
+      severity: 'error',
+      from: { path: PRODUCTION, pathNot: '^src/outside/' },
+      to: { path: '^(node:)?dns(/promises)?$' },
     },
     {
       name: 'client-imports',

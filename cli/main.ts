@@ -1,9 +1,14 @@
 #!/usr/bin/env node
-import { preventExitDeadlock } from '../src/platform/index.js';
+import { nameLookups, outsideFiles } from '../src/outside/index.js';
+import { exitWithoutThreads, preventExitDeadlock } from '../src/platform/index.js';
 import { runCommandLine } from './command-line.js';
 import { printClientWarnings, watchStdout } from './io/output.js';
 
 preventExitDeadlock();
+process.on('exit', (exitCode) => {
+  // A name server or a mount may never release its thread. Later listeners do not run.
+  if (nameLookups.share.isInUse || outsideFiles.isInUse) exitWithoutThreads(exitCode);
+});
 const exitCodeOf = watchStdout();
 // Ignore errors on stderr. The exit code still reports the outcome, and a server must keep running.
 process.stderr.on('error', () => undefined);

@@ -26,6 +26,8 @@
  *            ROUNDS selects cases: `leader 3 1 'created.*hear'`
  * hang       Hang the disk of the leader or a follower, pause the leader, or slow all disks, ROUNDS times each (default
  *            3). Reports each load's longest wait, and the elections. A pattern selects cases. Requires a C compiler.
+ * outside    Silence the name server for some webhooks and hang one node's backup mount, for ROUNDS seconds (default
+ *            300). All other work must continue, and each node must exit and rejoin in time. Requires a C compiler.
  * streams    Create, write, read and delete 200 streams during ROUNDS kills of random nodes (default 50).
  * growth     Grow a cluster from 1 to 3, 5 and 7 nodes and back while writing to ROUNDS streams (default 100).
  * lost-node  Permanently lose one of five nodes while writing to ROUNDS streams (default 100). Its replicas must move
@@ -54,6 +56,7 @@ import { hangingDisks } from './faults/hanging-disks.js';
 import { leaderOutages } from './faults/leader-outages.js';
 import { lostNode } from './faults/lost-node.js';
 import { mixedRun } from './faults/mixed/run.js';
+import { outsideHangs } from './faults/outside-hangs.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
 import { streamLives } from './faults/stream-lifecycle.js';
@@ -92,6 +95,7 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   pause: async (all, rounds) => await settle(await pauses(all, rounds, print)),
   leader: (_, rounds) => leaderOutages(rounds, new RegExp(only), print),
   hang: (_, rounds) => hangingDisks(rounds, new RegExp(only), print),
+  outside: (_, seconds) => outsideHangs(seconds, print),
   streams: (all, rounds) => streamLives(all, rounds, print),
   growth: (_, streams) => growth(streams, print),
   'lost-node': (_, streams) => lostNode(streams, print),
@@ -103,6 +107,7 @@ const ROUNDS: Readonly<Record<string, number>> = {
   pause: 40,
   leader: 3,
   hang: 3,
+  outside: 300,
   streams: 50,
   growth: 100,
   'lost-node': 100,

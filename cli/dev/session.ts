@@ -90,7 +90,7 @@ export class Session {
     if (process.connected === false) this.stop('the parent process disconnected');
     onNpmGone(() => this.stop('npm has exited'));
     // This also runs after an uncaught exception.
-    process.on('exit', () => this.cluster.killAll());
+    process.prependListener('exit', () => this.cluster.killAll());
   }
 
   private stop(reason: string): void {

@@ -8,6 +8,10 @@ export const TIME_LIMITS = {
   /** A disk hangs if a read or write takes this long. Its unfinished operations are checked every `diskCheckMs`. */
   diskHangMs: 5000,
   diskCheckMs: 500,
+  /** A backup directory hangs if one file operation takes this long. */
+  mountHangMs: 10_000,
+  /** A name server that responds at all takes less. By default, resolvers wait five seconds for each server. */
+  lookupOverdueMs: 2000,
   /** How long the marker of a write may wait for its fsync. */
   markerSyncMs: 50,
   /** The journal is drained when its first record reaches this age. */

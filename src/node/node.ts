@@ -20,6 +20,7 @@ import { NodeBackup } from './backup/node-backup.js';
 import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { checkCopyAtStart } from './diagnostics/copy-checks.js';
+import { watchLookups } from './diagnostics/lookup-checks.js';
 import { DirectoryOrigin } from './directory-origin.js';
 import { DiskFailover } from './disk-failover.js';
 import { FirstCopy } from './first-copy.js';
@@ -56,6 +57,7 @@ export class FlotillaNode implements NodeBackend {
   private readonly unsecured: UnsecuredStartGuard;
   private readonly firstCopy: FirstCopy;
   private readonly forming = new AbortController();
+  private readonly stopWatchingLookups: () => void;
   private phase: Phase = 'forming';
   private self: Member;
   private formation: Formation | undefined;
@@ -92,6 +94,7 @@ export class FlotillaNode implements NodeBackend {
     mirrorBudgets(parts.metrics, this.servers.budgets());
     parts.metrics.onCollect(() => parts.metrics.diskHangSeconds.set((parts.diskMonitor.hang?.durationMs ?? 0) / 1000));
     mirrorCertificate(parts.metrics, parts.security?.certificates);
+    this.stopWatchingLookups = watchLookups(parts);
   }
 
   /** The client operations, which an embedding program can call in process. */
@@ -231,6 +234,7 @@ export class FlotillaNode implements NodeBackend {
     this.accounts.stop();
     this.member?.stop();
     clearInterval(this.leaderWatch);
+    this.stopWatchingLookups();
     await this.servers.close(0);
     await this.member?.links.close();
     await this.finishJoining();
@@ -262,6 +266,7 @@ export class FlotillaNode implements NodeBackend {
     this.accounts.stop();
     this.member?.stop();
     clearInterval(this.leaderWatch);
+    this.stopWatchingLookups();
     this.settle?.(outcome);
   }
 

@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import { LIMITS, type Member } from '../base/index.js';
 import { FEATURES, versionHas } from '../operations/index.js';
+import { nameLookups } from '../outside/index.js';
 import { copyError, MigratedKeys, probe } from '../peer/index.js';
 import { NodeKey, SUPPORTED_VERSIONS } from '../wire/index.js';
 import { parseAddress } from './config/index.js';
@@ -51,7 +52,8 @@ export async function requireNoRunningOriginal(
 function waitWhilePaused(address: string, signal: AbortSignal, onPaused: () => void): Promise<void> {
   return new Promise((resolve) => {
     const { host, port } = parseAddress(address);
-    const socket = connect({ host, port, signal, keepAlive: true, keepAliveInitialDelay: LIMITS.peerKeepaliveMs });
+    const keepAlive = { keepAlive: true, keepAliveInitialDelay: LIMITS.peerKeepaliveMs };
+    const socket = connect({ host, port, signal, lookup: nameLookups.forSocket(signal), ...keepAlive });
     const finish = (): void => {
       clearTimeout(timer);
       socket.destroy();

@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { FlotillaError, messageOf } from '../base/index.js';
+import { outsideFiles } from '../outside/index.js';
 import { hasSystemCode, removePath, renamePath, syncDirectory } from '../platform/index.js';
 import {
   checkedKey,
@@ -35,23 +36,25 @@ export class DirectoryStore implements ObjectStore {
   put(key: string, body: Buffer): Promise<void> {
     return this.attempt('write to', async () => {
       const path = join(this.root, checkedKey(key));
-      await createDirectory(dirname(path));
+      await this.createDirectory(dirname(path));
       await this.sweep();
       const partial = join(this.root, PARTIAL + randomUUID());
       try {
-        await writeFile(partial, body, { mode: 0o600, flush: true });
-        this.signal?.throwIfAborted();
-        await renamePath(partial, path);
+        await this.call(() => writeFile(partial, body, { mode: 0o600, flush: true }));
+        await this.call(() => {
+          this.signal?.throwIfAborted();
+          return renamePath(partial, path);
+        });
       } catch (error) {
-        await removePath(partial);
+        await this.call(() => removePath(partial));
         throw error;
       }
-      await syncDirectory(dirname(path));
+      await this.call(() => syncDirectory(dirname(path)));
     });
   }
 
   get(key: string): Promise<Buffer | undefined> {
-    return this.attempt('read', () => unlessMissing(readFile(join(this.root, checkedKey(key)))));
+    return this.attempt('read', () => this.unlessMissing(() => readFile(join(this.root, checkedKey(key)))));
   }
 
   list(prefix: string): Promise<ObjectInfo[]> {
@@ -75,23 +78,23 @@ export class DirectoryStore implements ObjectStore {
   delete(key: string): Promise<void> {
     return this.attempt('delete from', async () => {
       const path = join(this.root, checkedKey(key));
-      await removePath(path);
-      await unlessMissing(this.sweep());
-      await unlessMissing(syncDirectory(dirname(path)));
+      await this.call(() => removePath(path));
+      await this.sweep();
+      await this.unlessMissing(() => syncDirectory(dirname(path)));
     });
   }
 
   private async *walk(prefix: string): AsyncGenerator<ObjectInfo> {
     for (const { name } of await this.entries(prefix)) {
       const key = prefix + name;
-      const status = await unlessMissing(stat(join(this.root, key)));
+      const status = await this.unlessMissing(() => stat(join(this.root, key)));
       if (status?.isDirectory()) yield* this.walk(`${key}/`);
       else if (status?.isFile()) yield { key, bytes: status.size, modifiedAt: Math.floor(status.mtimeMs) };
     }
   }
 
   private async entries(prefix: string): Promise<Dirent[]> {
-    const entries = await unlessMissing(readdir(join(this.root, prefix), { withFileTypes: true }));
+    const entries = await this.unlessMissing(() => readdir(join(this.root, prefix), { withFileTypes: true }));
     return entries?.filter(({ name }) => isKey(name)) ?? [];
   }
 
@@ -99,10 +102,10 @@ export class DirectoryStore implements ObjectStore {
   private async sweep(): Promise<void> {
     if (performance.now() < this.nextSweepMs) return;
     this.nextSweepMs = performance.now() + ABANDONED_MS;
-    for (const name of await readdir(this.root)) {
+    for (const name of (await this.unlessMissing(() => readdir(this.root))) ?? []) {
       const path = join(this.root, name);
-      const status = name.startsWith(PARTIAL) ? await unlessMissing(stat(path)) : undefined;
-      if (status !== undefined && Date.now() - status.mtimeMs > ABANDONED_MS) await removePath(path);
+      const status = name.startsWith(PARTIAL) ? await this.unlessMissing(() => stat(path)) : undefined;
+      if (status !== undefined && Date.now() - status.mtimeMs > ABANDONED_MS) await this.call(() => removePath(path));
     }
   }
 
@@ -117,24 +120,29 @@ export class DirectoryStore implements ObjectStore {
       throw unavailable(`cannot ${action} ${this.url}: ${messageOf(error)}; ${remedy}`, error);
     }
   }
-}
 
-/** Creates a directory and its parents durably. */
-async function createDirectory(path: string): Promise<void> {
-  const parent = dirname(path);
-  if (parent === path || (await unlessMissing(stat(path))) !== undefined) return;
-  await createDirectory(parent);
-  await mkdir(path, { mode: 0o700 }).catch((error: unknown) => {
-    if (!hasSystemCode(error, ['EEXIST'])) throw error;
-  });
-  await syncDirectory(parent);
-}
+  /** Creates a directory and its parents durably. */
+  private async createDirectory(path: string): Promise<void> {
+    const parent = dirname(path);
+    if (parent === path || (await this.unlessMissing(() => stat(path))) !== undefined) return;
+    await this.createDirectory(parent);
+    await this.call(() => mkdir(path, { mode: 0o700 })).catch((error: unknown) => {
+      if (!hasSystemCode(error, ['EEXIST'])) throw error;
+    });
+    await this.call(() => syncDirectory(parent));
+  }
 
-async function unlessMissing<Result>(work: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await work;
-  } catch (error) {
-    if (hasSystemCode(error, ['ENOENT'])) return undefined;
-    throw error;
+  private async unlessMissing<Result>(operation: () => Promise<Result>): Promise<Result | undefined> {
+    try {
+      return await this.call(operation);
+    } catch (error) {
+      if (hasSystemCode(error, ['ENOENT'])) return undefined;
+      throw error;
+    }
+  }
+
+  /** Every file operation goes through here, because a mount can hang. A slow one waits, and never times out. */
+  private call<Result>(operation: () => Promise<Result>): Promise<Result> {
+    return outsideFiles.run(this.url, operation);
   }
 }

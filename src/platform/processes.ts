@@ -1,6 +1,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { constants } from 'node:os';
+import type * as Koffi from 'koffi';
 import { hasSystemCode, isWindows } from './system.js';
 
 /** The signals that ask a process to shut down. SIGBREAK is Ctrl-Break, which Windows service wrappers send. */
@@ -12,6 +14,16 @@ export function stopSignals(): NodeJS.Signals[] {
 export function raise(signal: NodeJS.Signals): void {
   if (!isWindows()) process.kill(process.pid, signal);
   else if (!process.emit(signal, signal)) process.exit(128 + constants.signals[signal]);
+}
+
+/** Ends this process at once, whereas `process.exit` waits for each of libuv's threads. Returns if it is unable to. */
+export function exitWithoutThreads(code: number): void {
+  try {
+    const koffi = createRequire(import.meta.url)('koffi') as typeof Koffi;
+    koffi.load(isWindows() ? 'ucrtbase.dll' : null).func('void _exit(int)')(code);
+  } catch {
+    // koffi has no binary for this system.
+  }
 }
 
 /** Asks a child to shut down. Windows has no signal for that, so it must also stop when its IPC channel closes. */

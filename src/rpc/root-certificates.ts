@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
 import { LIMITS } from '../base/index.js';
+import { nameLookups } from '../outside/index.js';
 
 const CHAIN_LENGTH_MAX = 8;
 
@@ -41,7 +42,9 @@ export async function fetchRoot(
 ): Promise<string | undefined> {
   signal?.throwIfAborted();
   const servername = isIP(name) === 0 ? name : '';
-  const socket = connect({ host, port, servername, ALPNProtocols: ['h2'], rejectUnauthorized: false });
+  const ended = new AbortController();
+  const lookup = nameLookups.forSocket(ended.signal);
+  const socket = connect({ host, port, lookup, servername, ALPNProtocols: ['h2'], rejectUnauthorized: false });
   const stop = (): void => void socket.destroy();
   const timer = setTimeout(stop, LIMITS.tlsHandshakeMs).unref();
   signal?.addEventListener('abort', stop);
@@ -55,6 +58,7 @@ export async function fetchRoot(
     clearTimeout(timer);
     signal?.removeEventListener('abort', stop);
     stop();
+    ended.abort();
   }
 }
 

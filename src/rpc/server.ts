@@ -1,4 +1,3 @@
-import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import type { Server as NetServer, Socket } from 'node:net';
@@ -17,6 +16,7 @@ import {
   messageOf,
   present,
 } from '../base/index.js';
+import { nameLookups } from '../outside/index.js';
 import { filesOfDescriptorSet, requestSchemas } from '../wire/index.js';
 import { SERVER_OPTIONS } from './connections.js';
 import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
@@ -253,7 +253,7 @@ class PortListener {
    * system chooses if `port` is 0.
    */
   async listen(host: string, port: number): Promise<number> {
-    const addresses = await lookup(host, { all: true }).catch((error: unknown) => {
+    const addresses = await nameLookups.addressesOf(host, {}).catch((error: unknown) => {
       throw invalidArgument(`can't listen on ${host}: ${messageOf(error)}; check --host`, {
         cause: error,
       });

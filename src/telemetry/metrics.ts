@@ -410,6 +410,10 @@ function budgetMetrics({ counterBy, gaugeBy }: Instruments) {
 
 function processMetrics({ counter, gauge }: Instruments) {
   return {
+    unansweredNames: gauge(
+      'flotilla_unanswered_names',
+      'Host names whose lookup has taken over two seconds, and is still running or failed within the last minute.',
+    ),
     eventLoopDelayP50: gauge(
       'flotilla_event_loop_delay_p50_seconds',
       'Median event loop delay over at least the last 10 s.',

@@ -1,5 +1,5 @@
-import { lookup as lookUp } from 'node:dns';
 import { BlockList, isIP, type LookupFunction } from 'node:net';
+import { type NameLookups, nameLookups, socketLookup } from '../outside/index.js';
 
 /** A network, such as 10.0.0.0/8. */
 export interface Network {
@@ -19,11 +19,11 @@ const IPV6 = ['2001::/23 2001:db8::/32 2002::/16 3fff::/20'];
 /** Restricts webhooks to public addresses and the `allowed` networks. */
 export class AddressGuard {
   private readonly allowed: BlockList;
-  private readonly resolve: typeof lookUp;
+  private readonly lookups: NameLookups;
 
-  constructor(allowed: readonly Network[], resolve = lookUp) {
+  constructor(allowed: readonly Network[], lookups = nameLookups) {
     this.allowed = listOf(allowed);
-    this.resolve = resolve;
+    this.lookups = lookups;
   }
 
   /** Returns the reason why an address is blocked, or undefined if it is allowed. */
@@ -33,21 +33,20 @@ export class AddressGuard {
   }
 
   /** Replaces `dns.lookup`. The socket connects to exactly the checked addresses, which prevents DNS rebinding. */
-  readonly lookup: LookupFunction = (hostname, options, onResult) => {
-    this.resolve(hostname, { ...options, all: true }, (error, addresses) => {
-      if (error !== null) {
-        onResult(error, '');
-        return;
-      }
+  lookupFor(signal: AbortSignal): LookupFunction {
+    return socketLookup(async (hostname, family) => {
+      const addresses = await this.lookups.addressesOf(hostname, { signal, isForeign: true }, family);
       const open = addresses.filter(({ address }) => this.rejectionOf(address) === undefined);
-      const [first] = open;
-      if (first === undefined) {
-        const refusals = addresses.map(({ address }) => this.rejectionOf(address));
-        onResult(new Error(`${hostname}: ${refusals[0] ?? 'it has no address'}`), '');
-      } else if (options.all === true) onResult(null, open);
-      else onResult(null, first.address, first.family);
+      if (open.length > 0) return open;
+      const refusals = addresses.map(({ address }) => this.rejectionOf(address));
+      throw new Error(`${hostname}: ${refusals[0] ?? 'it has no address'}`);
     });
-  };
+  }
+
+  /** Whether the request with this signal is still waiting for its addresses. */
+  isLookingUp(signal: AbortSignal): boolean {
+    return this.lookups.share.isWaiting(signal);
+  }
 }
 
 /** Parses a CIDR range or a single address. Throws an Error if it is invalid. */

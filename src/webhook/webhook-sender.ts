@@ -54,7 +54,11 @@ export class WebhookSender implements WebhookTransport {
       const { timeoutMs } = request.webhook;
       const ending = new AbortController();
       const end = (): void => ending.abort(new Error('the request was cancelled'));
-      const timer = setTimeout(() => ending.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+      const timer = setTimeout(() => {
+        const isLookingUp = this.options.guard.isLookingUp(ending.signal);
+        const what = isLookingUp ? 'the lookup of the host name did not finish' : 'no answer';
+        ending.abort(new Error(`${what} within ${timeoutMs} ms`));
+      }, timeoutMs);
       // `AbortSignal.any` would leak memory for each request, because `signal` outlives them all.
       setMaxListeners(0, signal);
       signal.addEventListener('abort', end);
@@ -148,7 +152,7 @@ export class WebhookSender implements WebhookTransport {
   private async exchange(url: URL, post: Post, signal: AbortSignal, isNew = false): Promise<Exchange> {
     const { agents } = this.connections;
     const [{ request }, agent] = url.protocol === 'https:' ? [https, agents.https] : [http, agents.http];
-    const { lookup } = this.options.guard;
+    const lookup = this.options.guard.lookupFor(signal);
     const { headers, text } = post;
     const sent = request(url, { method: 'POST', headers, agent: isNew ? false : agent, lookup, signal });
     const answered = responseTo(sent);

@@ -1,9 +1,9 @@
 /** Tests the format of webhook requests, the allowed destinations and the handling of responses. */
 import assert from 'node:assert/strict';
-import type { lookup } from 'node:dns';
 import { afterEach, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { Webhook } from '../../src/machine/stream/index.js';
+import { NameLookups } from '../../src/outside/index.js';
 import type { WebhookResponse } from '../../src/stream/index.js';
 import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
 import type { EventJson } from '../../src/wire/index.js';
@@ -196,9 +196,8 @@ describe('webhook: allowed destinations', () => {
     const receiver = await receiverOf();
     // The second lookup returns a forbidden address, as in DNS rebinding.
     const answers = ['127.0.0.1', '127.0.0.2'];
-    const resolve = ((_: string, __: unknown, onResult: (error: null, found: unknown) => void) =>
-      onResult(null, [{ address: answers.shift(), family: 4 }])) as unknown as typeof lookup;
-    const guard = new AddressGuard([parseNetwork('127.0.0.1')], resolve);
+    const lookups = new NameLookups(async () => [{ address: answers.shift() ?? '', family: 4 }]);
+    const guard = new AddressGuard([parseNetwork('127.0.0.1')], lookups);
     const url = `http://rebinding.example:${receiver.port}/`;
     assert.equal((await send(url, {}, guard)).status, 204);
     assert.match((await send(url, {}, guard)).error, /^rebinding\.example: 127\.0\.0\.2 is not a public address/);
@@ -208,9 +207,8 @@ describe('webhook: allowed destinations', () => {
   it('keeps the host of a redirect out of the error that is stored', async () => {
     const location = 'http://ann.invalid/';
     const receiver = await receiverOf(() => (response) => response.writeHead(307, { location }).end());
-    const resolve = ((host: string, _: unknown, onResult: (error: Error) => void) =>
-      onResult(new Error(`getaddrinfo ENOTFOUND ${host}`))) as unknown as typeof lookup;
-    const guard = new AddressGuard([parseNetwork('127.0.0.1')], resolve);
+    const lookups = new NameLookups((host) => Promise.reject(new Error(`getaddrinfo ENOTFOUND ${host}`)));
+    const guard = new AddressGuard([parseNetwork('127.0.0.1')], lookups);
     const { error, storedError } = await send(receiver.url, { maxRedirects: 1 }, guard);
     assert.equal(error, 'getaddrinfo ENOTFOUND ann.invalid');
     assert.equal(storedError, 'the request failed after a redirect; test the webhook for details');

@@ -1,6 +1,7 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
 import { type ActorId, ignoreFailure, LIMITS, messageOf, versionError } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
+import { outsideFiles } from '../../outside/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
 import { readRestoreNotes } from '../../storage/directory/index.js';
@@ -34,6 +35,10 @@ const DIVERGED =
   'the backup holds different events under this cluster id, from a copy of this cluster or from before a rollback; ' +
   'this cluster continues in a separate history. Run "flotilla backups list" to see both';
 
+function hangOf(url: string): string {
+  return `${url} hangs: a file operation did not finish within ${LIMITS.mountHangMs / 1000} s; check the mount`;
+}
+
 /**
  * Decides when this node uploads. One node uploads all streams, so that a cluster writes one object per interval. That
  * is the leader of group 0 or, if it cannot, the first member that can.
@@ -63,6 +68,7 @@ export class Uploader {
   private warned: readonly string[] = [];
   private hasCheckedOrigin = false;
   private isLeaving = false;
+  private stopWatchingMount: (() => void) | undefined;
 
   constructor(parts: BackupParts, observer: UploaderObserver) {
     this.parts = parts;
@@ -73,6 +79,9 @@ export class Uploader {
   get state(): UploaderState {
     const { access, session } = this;
     const { url } = this.parts.config;
+    // A round that waits for a hanging mount never fails, so this is the only sign for the node that must take over.
+    const blocker = outsideFiles.blockerOf(url);
+    if (blocker !== undefined) return { url, canUpload: false, problems: [hangOf(blocker)] };
     if (typeof access === 'object') return { url, canUpload: false, problems: [access.failure] };
     const problems = (this.role === 'uploader' && session?.problems) || [];
     return { url, canUpload: this.phase === 'starting' || this.phase === 'running', problems };
@@ -94,6 +103,7 @@ export class Uploader {
     const { member, cluster } = this.parts;
     cluster.onChange(() => this.session?.noteCatalogue());
     member.onElected((_, stream) => stream === undefined && this.schedule(0));
+    this.stopWatchingMount = outsideFiles.onChange(() => void this.report());
     this.schedule(0);
   }
 
@@ -140,6 +150,7 @@ export class Uploader {
 
   stop(): void {
     this.phase = 'stopped';
+    this.stopWatchingMount?.();
     this.timer?.cancel();
     this.endSession();
   }

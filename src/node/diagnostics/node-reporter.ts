@@ -17,6 +17,7 @@ import { VERSION } from '../version.js';
 import { checkBackup, checkUploadOrigin } from './backup-checks.js';
 import { checkConsumers } from './consumer-checks.js';
 import { checkCopiedWebhooks } from './copy-checks.js';
+import { checkLookups } from './lookup-checks.js';
 import { checkPeers } from './peer-checks.js';
 import { checkProjections } from './projection-checks.js';
 import { checkCertificate, checkDescriptors, checkSpace, checkSync, hangingDisk } from './resource-checks.js';
@@ -103,6 +104,7 @@ export class NodeReporter {
       ...slow.flat(),
       ...(await checkUploadOrigin(directory, this.parts.config.backup)),
       ...checkDescriptors(connections),
+      ...checkLookups(),
       ...checkCertificate(security?.certificates.expiresMs),
     ];
   }

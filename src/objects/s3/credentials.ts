@@ -1,8 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { credentialProblem, messageOf } from '../../base/index.js';
+import { outsideFiles } from '../../outside/index.js';
 import { unavailable } from '../store.js';
 import { endpointOf, type Variables, variable } from './endpoint.js';
-import { exchange, type HttpRequest } from './http-exchange.js';
+import { exchange, type HttpRequest, IDLE_MS } from './http-exchange.js';
 import { rootOf, textOf } from './xml.js';
 
 export interface Credentials {
@@ -79,7 +80,7 @@ export class CredentialSource {
       ['Version', '2011-06-15'],
       ['RoleArn', this.setting('ROLE_ARN')],
       ['RoleSessionName', this.setting('ROLE_SESSION_NAME') || 'flotilla'],
-      ['WebIdentityToken', (await readFile(this.setting('WEB_IDENTITY_TOKEN_FILE'), 'utf8')).trim()],
+      ['WebIdentityToken', await readToken(this.setting('WEB_IDENTITY_TOKEN_FILE'))],
     ]);
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
     const body = Buffer.from(form.toString());
@@ -89,7 +90,7 @@ export class CredentialSource {
 
   private async ofContainer(url: string): Promise<Credentials> {
     const file = this.setting('CONTAINER_AUTHORIZATION_TOKEN_FILE');
-    const token = file ? (await readFile(file, 'utf8')).trim() : this.setting('CONTAINER_AUTHORIZATION_TOKEN');
+    const token = file ? await readToken(file) : this.setting('CONTAINER_AUTHORIZATION_TOKEN');
     return fromJson(await this.ask(url, { method: 'GET', headers: token ? { authorization: token } : {} }));
   }
 
@@ -110,6 +111,15 @@ export class CredentialSource {
     throw new Error(
       `${url.origin} returned HTTP ${status}${code && ` (${code})`}; check the role and its trust policy`,
     );
+  }
+}
+
+async function readToken(path: string): Promise<string> {
+  const signal = AbortSignal.timeout(IDLE_MS);
+  try {
+    return (await outsideFiles.run(path, () => readFile(path, 'utf8'), { signal })).trim();
+  } catch (error) {
+    throw signal.aborted ? new Error(`reading ${path} did not finish within ${IDLE_MS} ms`) : error;
   }
 }
 

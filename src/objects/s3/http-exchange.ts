@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { nameLookups } from '../../outside/index.js';
 
 export interface HttpRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
@@ -23,13 +24,18 @@ export async function exchange(url: URL, options: HttpRequest): Promise<HttpResp
   const { method, headers, body, signal, idleMs = IDLE_MS } = options;
   const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
   signal?.throwIfAborted();
-  const outgoing = request(url, { method, headers, timeout: idleMs });
+  const ended = new AbortController();
+  const outgoing = request(url, { method, headers, timeout: idleMs, lookup: nameLookups.forSocket(ended.signal) });
   const abort = (): void => void outgoing.destroy(new Error('the request was cancelled'));
   signal?.addEventListener('abort', abort);
   try {
     return await new Promise((resolve, reject) => {
       outgoing.on('error', reject);
-      outgoing.on('timeout', () => outgoing.destroy(new Error(`no response within ${idleMs} ms`)));
+      outgoing.on('timeout', () => {
+        const isLookingUp = nameLookups.share.isWaiting(ended.signal);
+        const what = isLookingUp ? 'the lookup of the host name did not finish' : 'no response';
+        outgoing.destroy(new Error(`${what} within ${idleMs} ms`));
+      });
       outgoing.on('response', (incoming) => responseOf(incoming).then(resolve, reject));
       outgoing.end(body);
     });
@@ -37,6 +43,7 @@ export async function exchange(url: URL, options: HttpRequest): Promise<HttpResp
     signal?.removeEventListener('abort', abort);
     // A server may refuse a request without reading its body.
     if (!outgoing.writableFinished) outgoing.destroy();
+    ended.abort();
   }
 }
 

@@ -1,7 +1,7 @@
-import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { type ChannelOptions, experimental, Metadata, status as Status } from '@grpc/grpc-js';
 import { LIMITS, messageOf } from '../../base/index.js';
+import { nameLookups } from '../../outside/index.js';
 
 /** The URI scheme of targets that are resolved through a {@link Dialer}. */
 const SCHEME = 'flotilla';
@@ -78,8 +78,8 @@ class AddressResolver implements experimental.Resolver {
   private readonly listener: experimental.ResolverListener;
   private timer: NodeJS.Timeout | undefined;
   private lookedUpMs = Number.NEGATIVE_INFINITY;
-  /** Incremented to discard the result of a lookup in progress. */
-  private round = 0;
+  /** Aborted and replaced to discard the result of a lookup in progress. */
+  private round = new AbortController();
   private busy = false;
 
   constructor(target: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
@@ -110,13 +110,14 @@ class AddressResolver implements experimental.Resolver {
 
   destroy(): void {
     clearTimeout(this.timer);
-    this.round++;
+    this.round.abort();
+    this.round = new AbortController();
     this.busy = false;
   }
 
-  private async lookUp(round: number): Promise<void> {
+  private async lookUp(round: AbortController): Promise<void> {
     this.lookedUpMs = performance.now();
-    const found = await lookup(this.host, { all: true }).then(
+    const found = await nameLookups.addressesOf(this.host, { signal: round.signal }).then(
       (list) => this.resolvedTo(list.map(({ address }) => address)),
       (error: unknown) => unresolved(this.host, error),
     );
@@ -128,7 +129,7 @@ class AddressResolver implements experimental.Resolver {
     return { ok: true, value: hosts.map((host) => ({ addresses: [this.dialer.addressOf(host, this.port)] })) };
   }
 
-  private report(round: number, found: Resolution): void {
+  private report(round: AbortController, found: Resolution): void {
     if (round === this.round && !this.dialer.stopped) this.listener(found, {}, null, '');
   }
 }

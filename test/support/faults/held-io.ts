@@ -1,21 +1,27 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Cluster } from '../processes/cluster.js';
 import type { ClusterNode } from '../processes/cluster-node.js';
 
 const SOURCE = fileURLToPath(new URL('./held-io.c', import.meta.url));
 
-/** Makes the disks of node processes hang inside system calls. Needs Linux and a C compiler. */
+const CALLS = ['sync', 'write', 'log', 'mount', 'delete'] as const;
+
+/** Makes the disks, backup mounts and name lookups of node processes hang. Needs Linux and a C compiler. */
 export class HeldIo {
+  /** The backup directory, in which the calls `mount` and `delete` can be held. */
+  readonly backupUrl: string;
   private readonly folder: string;
 
   /** Must be called before the nodes start. */
   constructor({ dataDir, nodes }: Cluster) {
     this.folder = dirname(dataDir);
+    const mount = join(this.folder, 'mount');
+    this.backupUrl = pathToFileURL(mount).href;
     const library = join(this.folder, 'held-io.so');
-    execFileSync('cc', ['-shared', '-fPIC', '-o', library, SOURCE]);
+    execFileSync('cc', ['-shared', '-fPIC', '-o', library, SOURCE, '-ldl']);
     for (const node of nodes) {
       mkdirSync(this.markersOf(node));
       // With io_uring, libuv would bypass the C library.
@@ -24,12 +30,13 @@ export class HeldIo {
         ...node.environment,
         ...preload,
         HELD_IO_ROOT: dataDir,
+        HELD_IO_MOUNT: mount,
         HELD_IO_MARKERS: this.markersOf(node),
       };
     }
   }
 
-  hold(node: ClusterNode, calls: 'sync' | 'write' | 'log'): void {
+  hold(node: ClusterNode, calls: (typeof CALLS)[number]): void {
     writeFileSync(join(this.markersOf(node), calls), '');
   }
 
@@ -38,7 +45,7 @@ export class HeldIo {
   }
 
   release(node: ClusterNode): void {
-    for (const marker of ['sync', 'write', 'log', 'slow']) rmSync(join(this.markersOf(node), marker), { force: true });
+    for (const marker of [...CALLS, 'slow']) rmSync(join(this.markersOf(node), marker), { force: true });
   }
 
   private markersOf({ actor }: ClusterNode): string {
