@@ -7,7 +7,7 @@ const FAILING_TARGETS_MAX = 4096;
 
 export interface ThreadShareOptions {
   readonly threads: number;
-  /** A call that takes this long is overdue. If it then fails, its target counts as failing until its next call ends. */
+  /** A call that takes this long is overdue. If it then fails, its target is failing until its next call ends. */
   readonly overdueMs: number;
   /** Whether the result of a call also answers the callers that wait for the same target. */
   readonly sharesResults: boolean;

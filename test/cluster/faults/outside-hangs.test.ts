@@ -39,7 +39,7 @@ async function assertExitsCleanly(node: ClusterNode): Promise<void> {
 }
 
 test(
-  'a webhook whose name does not resolve holds up neither other webhooks nor the exit, and each report names the lookup',
+  'a webhook whose name does not resolve holds up neither others nor the exit, and each report names the lookup',
   withCluster({ nodes: 1 }, async (cluster, context) => {
     await start(cluster);
     const [node, client] = [cluster.node(1), cluster.client()];

@@ -116,7 +116,7 @@ test(
   }),
 );
 
-test('the checks of a stopped node and of its continuous backup finish if their onProgress rejects', async (context) => {
+test('the checks of a stopped node and of its backup finish if their onProgress rejects', async (context) => {
   const { open, path, url } = backupFixture(context);
   const store = await open();
   await store.client.produce({ namespace: '/a' });
