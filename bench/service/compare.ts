@@ -2,15 +2,14 @@
  * Compares Flotilla with its peers as the store of a deployed service: four processes, each with its own client, get
  * requests at random times. Unlike the requests of one busy client, these rarely share a message or an fsync.
  */
-import { startCluster } from '../harness/cluster.js';
 import { scratchKey } from '../harness/cluster-key.js';
 import { disposingAll } from '../harness/disposal.js';
-import { median, print, quantile, rounded } from '../harness/figures.js';
+import { median, print, quantile } from '../harness/figures.js';
 import { takeTurns } from '../harness/load.js';
 import { choices, count, counts, defineBenchmark, type Settings, seconds, UsageError } from '../harness/options.js';
 import type { Figures } from '../postgres/sides.js';
 import { SUBSCRIPTIONS } from './backend.js';
-import { COUNTED, Counter } from './counter.js';
+import { COUNT_KINDS, printCounts } from './counts.js';
 import { Deployment, type Rate } from './deployment.js';
 import { printRatios, type Round } from './ratios.js';
 import { prepareFor, type Servers, startServers } from './servers.js';
@@ -19,6 +18,8 @@ import { LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.
 const OPTIONS = {
   parts: choices("the speed of the stores, and Flotilla's work per request", ['speed', 'counts']),
   loads: choices('what to measure', LOADS),
+  counts: choices('what the counts part counts', COUNT_KINDS),
+  sources: count('functions to list for each count of bytes or calls', 5),
   only: choices('the stores to measure', STORE_NAMES),
   consumers: counts('consumers in the application load; counts use the lowest', [2 * SUBSCRIPTIONS, 50], 2),
   phases: choices('when to measure', ['cold', 'warm']),
@@ -31,7 +32,7 @@ const OPTIONS = {
   peersWarmAfter: seconds('the same for each other store', 45),
   pause: seconds("seconds for Flotilla's index to merge after the import", 15),
 };
-type ServiceSettings = Settings<typeof OPTIONS>;
+export type ServiceSettings = Settings<typeof OPTIONS>;
 
 const NOTES = `Loads:
   load         reads an aggregate of about 20 events
@@ -58,9 +59,14 @@ Steps of the speed part, for each load and number of consumers:
   Each measurement ends when its jobs and events have been handled, and prints one JSON line.
   The final table has the medians, and Flotilla's ratio to each peer.
 
-Steps of the counts part:
-  1. Start a Flotilla cluster and four processes that count their messages.
-  2. Warm up each load, run it at the lowest rate, and print its work per request.`;
+Counts:
+  messages     messages, new gRPC calls, log entries and synced writes; every load except recommended
+  bytes        bytes that the main threads allocate on the JavaScript heap
+  calls        their calls of JavaScript functions, including those of Node.js and libraries, and their promises
+
+Steps of the counts part, for each of --counts:
+  1. Start a Flotilla cluster and four processes that count, and import the aggregates.
+  2. Warm up each load, run it at the lowest rate, and print its work per request with the largest sources.`;
 
 /** A load, and its number of consumers if it has any. */
 interface Trial {
@@ -89,12 +95,10 @@ export const benchmark = defineBenchmark(
 async function run(given: ServiceSettings): Promise<void> {
   const settings = { ...given, loads: LOADS.filter((load) => given.loads.includes(load)) };
   const { parts, only } = settings;
-  // The counter reads metrics without TLS.
-  const counted = only.includes('flotilla') ? settings.loads.filter((load) => load !== 'recommended') : [];
-  if (counted.length === 0 && !parts.includes('speed'))
-    throw new UsageError('--parts: only Flotilla has counts, and not for the load "recommended"');
+  const hasCounts = only.includes('flotilla');
+  if (!hasCounts && !parts.includes('speed')) throw new UsageError('--parts: only Flotilla has counts');
   if (parts.includes('speed')) await compareSpeed(settings);
-  if (parts.includes('counts') && counted.length > 0) await countWork({ ...settings, loads: counted });
+  if (parts.includes('counts') && hasCounts) await printCounts(settings);
 }
 
 async function compareSpeed(settings: ServiceSettings): Promise<void> {
@@ -193,30 +197,4 @@ function figuresOf(load: string, rate: Rate, speed: Speed): Figures {
     [`${load} at ${rate}/s: latency ms`]: speed.p50Ms,
     ...(speed.handledP50Ms !== undefined && { [`${load} at ${rate}/s: time to a handler ms`]: speed.handledP50Ms }),
   };
-}
-
-/** Uses a separate cluster, because counting slows every process. */
-async function countWork(settings: ServiceSettings): Promise<void> {
-  const { checkout, port, loads } = settings;
-  const rate = Math.min(...settings.rates);
-  using counter = new Counter();
-  await using cluster = await startCluster({ checkout, port, env: counter.env });
-  await using service = await Deployment.start(
-    { store: 'flotilla', checkout, hosts: cluster.hosts },
-    settings,
-    counter.env,
-  );
-  const lines: string[] = [];
-  for (const load of loads) {
-    await service.prepare(load, Math.min(...settings.consumers));
-    await service.drive(load, 'unpaced', settings.warmUp);
-    const before = await counter.read(cluster, service.instances);
-    const { requests } = await service.drive(load, rate, 2 * settings.seconds);
-    const after = await counter.read(cluster, service.instances);
-    const perRequest = Object.fromEntries(COUNTED.map((name) => [name, (after[name] - before[name]) / requests]));
-    print({ counted: load, rate, requests, ...perRequest });
-    lines.push(`| ${load} | ${Object.values(perRequest).map(rounded).join(' | ')} |`);
-  }
-  console.log(`\n| Per request at ${rate}/s | Messages | New gRPC calls | Log entries | Synced writes per node |`);
-  console.log(['|---|---|---|---|---|', ...lines].join('\n'));
 }

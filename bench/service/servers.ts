@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterOptions, requireFree, startCluster } from '../harness/cluster.js';
+import { type Cluster, type ClusterOptions, requireFree, startCluster } from '../harness/cluster.js';
 import type { ScratchKey } from '../harness/cluster-key.js';
 import { print } from '../harness/figures.js';
 import { UsageError } from '../harness/options.js';
@@ -31,7 +31,7 @@ export async function startServers(store: StoreName, options: ClusterOptions, ke
   return store === 'bullmq' ? await startRedis(port) : startPostgres(port, key);
 }
 
-async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Servers> {
+export async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Cluster & Servers> {
   if (key === undefined) return await startCluster(options);
   const cluster = await startCluster({ ...options, key });
   await using admin = cluster.connect({ identity: key.identity });
