@@ -1,4 +1,4 @@
-import { assert } from './assert.js';
+import { AssertionFailure, assert } from './assert.js';
 
 /** Returns a DataView over exactly these bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
@@ -204,47 +204,34 @@ export class ByteSink {
 
 /** Reads the output of a {@link ByteSink}. The checksum is already verified, so reading past the end is a bug. */
 export class ByteSource {
+  /** The offset of the next byte. */
+  position: number;
   private readonly bytes: Uint8Array;
-  private at: number;
 
   constructor(bytes: Uint8Array, position = 0) {
     this.bytes = bytes;
-    this.at = position;
-  }
-
-  get position(): number {
-    return this.at;
+    this.position = position;
   }
 
   get atEnd(): boolean {
-    return this.at >= this.bytes.length;
+    return this.position >= this.bytes.length;
   }
 
   uint32(): number {
-    const low = this.byte() | (this.byte() << 8) | (this.byte() << 16);
-    return (low | (this.byte() << 24)) >>> 0;
+    return uint32At(this.bytes, this.skip(4));
   }
 
   varint(): number {
-    const first = this.byte();
-    if (first < 0x80) return first;
-    // Use integer arithmetic for the first 28 bits, which is enough for most values.
-    let low = first & 0x7f;
-    for (let shift = 7; shift < 28; shift += 7) {
-      const byte = this.byte();
-      if (byte < 0x80) return low | (byte << shift);
-      low |= (byte & 0x7f) << shift;
-    }
-    let value = low;
-    for (let factor = 2 ** 28; ; factor *= 128) {
-      const byte = this.byte();
-      if (byte < 0x80) return value + byte * factor;
+    let value = 0;
+    for (let factor = 1; ; factor *= 0x80) {
+      const byte = this.bytes[this.position++] ?? failPastTheEnd();
       value += (byte & 0x7f) * factor;
+      if (byte < 0x80) return value;
     }
   }
 
   skipVarint(): void {
-    while (this.byte() >= 0x80);
+    while ((this.bytes[this.position++] ?? failPastTheEnd()) >= 0x80);
   }
 
   /** Reads length-prefixed bytes. Returns a view, not a copy. */
@@ -255,14 +242,12 @@ export class ByteSource {
 
   /** Returns the position of the skipped bytes. */
   skip(length: number): number {
-    assert(this.at + length <= this.bytes.length, 'read past the end of the buffer');
-    this.at += length;
-    return this.at - length;
+    if (this.position + length > this.bytes.length) failPastTheEnd();
+    this.position += length;
+    return this.position - length;
   }
+}
 
-  private byte(): number {
-    const byte = this.bytes[this.at++];
-    assert(byte !== undefined, 'read past the end of the buffer');
-    return byte;
-  }
+function failPastTheEnd(): never {
+  throw new AssertionFailure('read past the end of the buffer');
 }

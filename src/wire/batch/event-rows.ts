@@ -235,14 +235,13 @@ export function splitRows(
   return rows;
 }
 
-/** The lowest and highest ids in a range of verified bytes that holds at least one row. */
-export function rowBounds(
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-): { first: number; firstActor: number; last: number; lastActor: number } {
-  const bounds = { first: 0, firstActor: 0, last: 0, lastActor: 0 };
-  for (const source = new ByteSource(bytes, start); source.position < end; ) {
+/** Reads `count` verified rows up to the id of the last one, and stores the lowest and the highest id in `bounds`. */
+export function readRowBounds(
+  source: ByteSource,
+  count: number,
+  bounds: { first: number; firstActor: number; last: number; lastActor: number },
+): void {
+  for (let left = count; left > 0; ) {
     const counter = source.varint();
     if (counter === NAMESPACE) {
       source.skip(source.varint());
@@ -252,9 +251,8 @@ export function rowBounds(
     bounds.lastActor = source.varint();
     bounds.first ||= counter;
     bounds.firstActor ||= bounds.lastActor;
-    skipRow(source);
+    if (--left > 0) skipRow(source);
   }
-  return bounds;
 }
 
 /** Skips the timestamp, the attributes and the data. */

@@ -1,6 +1,6 @@
 import { andThen } from '../../../async/index.js';
 import { ByteSink, ByteSource } from '../../../base/index.js';
-import { type LogTail, rowBounds } from '../../../wire/index.js';
+import { type LogTail, readRowBounds } from '../../../wire/index.js';
 import type { TagNames } from './tag-names.js';
 
 /*
@@ -161,18 +161,17 @@ export function readPosting(key: string, bytes: Buffer, position: number): Posti
   const count = source.varint();
   const size = source.varint();
   const form = (size % 4) as Form;
-  const length = (size - form) / 4;
-  if (form === FORMS.rows) {
-    const start = source.position;
-    const { first, last, firstActor, lastActor } = rowBounds(bytes, start, start + length);
-    return { key, index, count, first, last, firstActor, lastActor, form, bytes, start, end: start + length };
+  const posting = { key, index, count, first: 0, last: 0, firstActor: 0, lastActor: 0, form, bytes, start: 0, end: 0 };
+  if (form !== FORMS.rows) {
+    posting.first = source.varint();
+    posting.firstActor = source.varint();
+    posting.last = count > 1 ? posting.first + source.varint() : posting.first;
+    posting.lastActor = count > 1 ? source.varint() : posting.firstActor;
   }
-  const first = source.varint();
-  const firstActor = source.varint();
-  const last = count > 1 ? first + source.varint() : first;
-  const lastActor = count > 1 ? source.varint() : firstActor;
-  const start = source.position;
-  return { key, index, count, first, last, firstActor, lastActor, form, bytes, start, end: start + length };
+  posting.start = source.position;
+  posting.end = posting.start + (size - form) / 4;
+  if (form === FORMS.rows) readRowBounds(source, count, posting);
+  return posting;
 }
 
 /** Locates the whole encoding of the posting at `start`, without reading its payload. */

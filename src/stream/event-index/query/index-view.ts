@@ -1,6 +1,6 @@
 import { andThen } from '../../../async/index.js';
 import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.js';
-import { ANY_NAMESPACE, ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
+import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
 import type { AggregateSnapshot } from '../../../machine/stream/index.js';
 import type { Redaction } from '../../../raft-group/index.js';
 import type { EventRow, LogTail } from '../../../wire/index.js';
@@ -13,7 +13,7 @@ import type { IndexTree } from '../tree/index-tree.js';
 import { copyOf, type Found, pageOf } from '../tree/point-lookup.js';
 import { isAbsent } from './absence.js';
 import { childPostings, type Parents } from './children.js';
-import { CopyReader } from './copy-reader.js';
+import { CopyCollector, type CopyTerms, isErased } from './copy-collector.js';
 import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
 import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
 import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
@@ -63,7 +63,7 @@ export class IndexView {
     return this.tree === earlier.tree && this.version === earlier.version;
   }
 
-  /** Finds candidates for a query, which may be erased. Read their events with {@link copyReader} or from the log. */
+  /** Finds candidates for a query, which may be erased. Read their events with {@link copies} or from the log. */
   postings(query: WindowQuery, span: Span, limits: WindowLimits): Promise<PostingWindow | undefined> {
     return PostingWindow.collect(this.tree.parts, query, span, limits);
   }
@@ -81,18 +81,16 @@ export class IndexView {
 
   /** The events of a posting whose form is `rows` or `ids`. */
   copiesOf(posting: Posting): EventRow[] | Promise<EventRow[]> {
-    return andThen(this.copyReader(ANY_NAMESPACE)(posting), (rows) => {
+    const copies = this.copies({ namespaces: ANY_NAMESPACE, afterCounter: 0 });
+    return andThen(copies.add(posting), (isCopied) => {
       // Retention or a purge has removed a copy since the posting was read. The caller falls back to the log.
-      if (rows === undefined) throw new IndexFault('unavailable', `the copies of record ${posting.index} are gone`);
-      return rows;
+      if (!isCopied) throw new IndexFault('unavailable', `the copies of record ${posting.index} are gone`);
+      return copies.rows;
     });
   }
 
-  /** See {@link CopyReader.copiesOf}. */
-  copyReader(namespaces: NamespaceFilter): (posting: Posting) => Found<EventRow[]> {
-    const reader = new CopyReader(this.tree.parts, namespaces);
-    const visible = (rows: EventRow[] | undefined): EventRow[] | undefined => rows && this.withoutErased(rows);
-    return (posting) => andThen(reader.copiesOf(posting), visible);
+  copies(terms: CopyTerms): CopyCollector {
+    return new CopyCollector(this.tree.parts, terms, this.hidden);
   }
 
   /** Finds the first records that may hold events without a tag. Read them from the log. */
@@ -107,7 +105,7 @@ export class IndexView {
       if (this.hidden?.has(counter) === true) return { index, copy: 'erased' };
       return andThen(
         copyOf(this.tree, page, counter),
-        (copy): IndexedEvent => ({ index, copy: copy && this.isErased(copy) ? 'erased' : copy }),
+        (copy): IndexedEvent => ({ index, copy: copy && isErased(copy, this.hidden) ? 'erased' : copy }),
       );
     });
   }
@@ -154,14 +152,5 @@ export class IndexView {
   ): Promise<SchedulePage> {
     const cursors = this.tree.parts.map((part) => part.cursor());
     return await schedulePage([...cursors, await scan(this.tail.index)], query, isStored);
-  }
-
-  /** Allocates nothing unless a row is erased, because every load calls it for each posting. */
-  private withoutErased(rows: EventRow[]): EventRow[] {
-    return rows.some(this.isErased, this) ? rows.filter((row) => !this.isErased(row)) : rows;
-  }
-
-  private isErased({ namespace, counter }: EventRow): boolean {
-    return namespace === ERASED_NAMESPACE || this.hidden?.has(counter) === true;
   }
 }

@@ -3,6 +3,7 @@ import { type EventRow, eventOfRow } from '../../../wire/index.js';
 import { UNSLICED } from '../../base/ports.js';
 import { isLinkKey, KEY_KINDS } from '../keys/keys.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';
+import type { CopyTerms } from './copy-collector.js';
 import type { IndexView } from './index-view.js';
 import { planOf } from './query-plan.js';
 
@@ -39,34 +40,29 @@ export async function loadRows(view: IndexView, query: Query, terms: LoadTerms):
     limits,
   );
   if (window?.span.from !== from || window.span.to !== to) return undefined;
-  if (window.postings.reduce((ids, { form, count }) => ids + (form === FORMS.ids ? count : 0), 0) > IDS_MAX)
-    return undefined;
-  const rows: EventRow[] = [];
-  const matches = rowTestOf(query);
-  const copiesOf = view.copyReader(query.namespaces);
-  let bytes = 0;
+  if (idCountOf(window.postings) > IDS_MAX) return undefined;
+  const copies = view.copies({ namespaces: query.namespaces, afterCounter, accepts: rowTestOf(query) });
   for (const posting of backwards ? window.postings.reverse() : window.postings) {
-    const reading = copiesOf(posting);
-    const copies = reading instanceof Promise ? await reading : reading;
-    if (copies === undefined) return undefined;
-    for (const row of copies) {
-      if (row.counter <= afterCounter || !matches(row, posting)) continue;
-      rows.push(row);
-      bytes += row.end - row.start + row.namespace.length;
-    }
-    if (bytes > maxBytes) return undefined;
+    const adding = copies.add(posting);
+    if (!(adding instanceof Promise ? await adding : adding) || copies.bytes > maxBytes) return undefined;
   }
-  return inOrder(rows);
+  return inOrder(copies.rows);
+}
+
+function idCountOf(postings: readonly Posting[]): number {
+  let ids = 0;
+  for (const { form, count } of postings) if (form === FORMS.ids) ids += count;
+  return ids;
 }
 
 /** Returns a test for the rows found under a query's keys. It decodes a row only if its key does not prove a match. */
-function rowTestOf(query: Query): (row: EventRow, posting: Posting) => boolean {
+function rowTestOf(query: Query): CopyTerms['accepts'] {
   const { items, namespaces } = query;
-  if (items === undefined) return () => true;
+  if (items === undefined) return undefined;
   const areSingleTags = items.every(
     (item) => item.tags.length === 1 && item.types.length === 0 && item.namespaces === ANY_NAMESPACE,
   );
-  return (row, { key }) =>
+  return (row, key) =>
     areSingleTags && key.charCodeAt(isLinkKey(key) ? 1 : 0) === KEY_KINDS.tag
       ? namespaces.matches(row.namespace)
       : matchesQuery(query, eventOfRow(row));
@@ -77,10 +73,17 @@ function rowTestOf(query: Query): (row: EventRow, posting: Posting) => boolean {
  * longest copy of an event is its newest.
  */
 export function inOrder(rows: EventRow[]): EventRow[] {
-  const isNew = (row: EventRow, at: number): boolean => at === 0 || row.counter > (rows[at - 1]?.counter ?? 0);
-  return rows.every(isNew)
-    ? rows
-    : rows
-        .sort((left, right) => left.counter - right.counter || right.end - right.start - (left.end - left.start))
-        .filter(isNew);
+  if (isAscending(rows)) return rows;
+  return rows
+    .sort((left, right) => left.counter - right.counter || right.end - right.start - (left.end - left.start))
+    .filter(({ counter }, at) => counter !== rows[at - 1]?.counter);
+}
+
+function isAscending(rows: readonly EventRow[]): boolean {
+  let last = 0;
+  for (const { counter } of rows) {
+    if (counter <= last) return false;
+    last = counter;
+  }
+  return true;
 }

@@ -1,6 +1,7 @@
-import type { TimeSlices } from '../../../async/index.js';
+import { andThen, type TimeSlices } from '../../../async/index.js';
 import { exactRange, keyAfter, LINK_PREFIX } from '../keys/keys.js';
 import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from '../keys/posting.js';
+import type { Found } from '../tree/point-lookup.js';
 import { type CountedKeys, KeyCounter } from './component-plan.js';
 import {
   type Choice,
@@ -31,6 +32,16 @@ export interface WindowLimits {
   readonly keys: number;
   /** The number of names that may be examined instead of using component keys. Default: `keys`. */
   readonly names?: number;
+}
+
+/** A pass over the keys of a set. */
+interface KeyWalk {
+  readonly set: KeySet;
+  readonly cursor: KeyCursor;
+  readonly shapes: PartShapes | undefined;
+  readonly keysMax: number;
+  /** The position of the current range in the set. */
+  rangeAt: number;
 }
 
 const KEYS_AT_ONCE = 16;
@@ -89,7 +100,8 @@ export class PostingWindow {
       const cursor = part.cursor();
       for (const choice of query.plan.choices) {
         if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
-        if (await window.addCheapest(part, cursor, choice, '')) continue;
+        const adding = window.addChoice(part, cursor, choice, '');
+        if (adding instanceof Promise ? await adding : adding) continue;
         window.endBefore(query.backwards ? part.tail.index : part.after + 1);
         break;
       }
@@ -126,34 +138,46 @@ export class PostingWindow {
       if (!part.hasLinks || span.from > Math.min(span.to, part.tail.index)) continue;
       if (part.tail.nextCounter <= query.afterCounter + 1) continue;
       const cursor = part.cursor();
-      for (const choice of choices) if (!(await this.addCheapest(part, cursor, choice, LINK_PREFIX))) return false;
+      for (const choice of choices) if (!(await this.addChoice(part, cursor, choice, LINK_PREFIX))) return false;
     }
     return true;
   }
 
-  /** Adds the postings of one alternative. Returns false if all have too many keys. */
+  /** Adds the postings of one of a choice's alternatives. Returns false if all have too many keys. */
+  private addChoice(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): boolean | Promise<boolean> {
+    const first = choice.sets[0];
+    if (first?.namespaces === undefined || part.format === 2) return this.addCheapest(part, cursor, choice, lead);
+    const hasFewNames = choice.manyNamesAfter !== part.after && this.tryAdd(first, cursor, UNCOUNTED);
+    return andThen(hasFewNames, (isAdded) => isAdded || this.addManyNames(part, cursor, choice, first, lead));
+  }
+
+  private async addManyNames(
+    part: IndexPart,
+    cursor: KeyCursor,
+    choice: Choice,
+    byName: KeySet,
+    lead: string,
+  ): Promise<boolean> {
+    const { keys, names = keys } = this.limits;
+    choice.manyNamesAfter = part.after;
+    const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
+    if (found === undefined) return await this.addSet(byName, cursor, keys);
+    const share = lead === '' && found.events > keys ? found.events / eventsOf(part, this.span) : 0;
+    // Common components do not show that such a prefix is common too. Only its names or a scan can.
+    if (share > COMMON_SHARE && choice.components.hasPartialPrefix) return await this.addSet(byName, cursor, keys);
+    // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
+    const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events);
+    const isByName = namesMax > UNCOUNTED && (await hasAtMost(byName, namesMax, cursor, this.query.slices));
+    return await this.addSet(isByName ? byName : setOf(found), cursor, Number.POSITIVE_INFINITY);
+  }
+
   private async addCheapest(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): Promise<boolean> {
     const { sets, components } = choice;
-    const { keys, names = keys } = this.limits;
-    const reading = sets[0]?.patterns && part.shapes();
-    const shapes = reading instanceof Promise ? await reading : reading;
-    const [first] = sets;
+    const { keys } = this.limits;
+    const shapes = sets[0]?.patterns && (await part.shapes());
     const hasComponents = part.format > 2;
-    if (first?.namespaces !== undefined && hasComponents) {
-      if (choice.manyNamesAfter !== part.after && (await this.tryAdd(first, cursor, UNCOUNTED))) return true;
-      choice.manyNamesAfter = part.after;
-      const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
-      if (found === undefined) return await this.addSet(first, cursor, keys);
-      const share = lead === '' && found.events > keys ? found.events / eventsOf(part, this.span) : 0;
-      // Common components do not show that such a prefix is common too. Only its names or a scan can.
-      if (share > COMMON_SHARE && components.hasPartialPrefix) return await this.addSet(first, cursor, keys);
-      // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
-      const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events);
-      const isByName = namesMax > UNCOUNTED && (await hasAtMost(first, namesMax, cursor, this.query.slices));
-      return await this.addSet(isByName ? first : setOf(found), cursor, Number.POSITIVE_INFINITY);
-    }
     const isOnly = sets.length === 1 && !(hasComponents && components.isUsable);
-    const { set, cost } = isOnly ? { set: first, cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
+    const { set, cost } = isOnly ? { set: sets[0], cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
     if (set === undefined) return true;
     const ids = set.isById ? cost : cost / COPIES_PER_ID;
     const found = hasComponents && ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;
@@ -172,39 +196,43 @@ export class PostingWindow {
   }
 
   /** Like {@link addSet}, but adds nothing if the set has too many keys. */
-  private async tryAdd(set: KeySet, cursor: KeyCursor, keys: number): Promise<boolean> {
-    const { bytes, firstView } = this;
-    const before = this.postings.slice();
-    if (await this.addSet(set, cursor, keys)) return true;
-    [this.postings, this.bytes, this.firstView] = [before, bytes, firstView];
-    return false;
+  private tryAdd(set: KeySet, cursor: KeyCursor, keys: number): boolean | Promise<boolean> {
+    const { postings, bytes, firstView } = this;
+    const { length } = postings;
+    return andThen(this.addSet(set, cursor, keys), (isAdded) => {
+      if (!isAdded) Object.assign(this, { postings: postings.slice(0, length), bytes, firstView });
+      return isAdded;
+    });
   }
 
   /** Returns false if the set has more than `keys` keys, unless it lists each of them. */
-  private async addSet(set: KeySet, cursor: KeyCursor, keys: number, shapes?: PartShapes): Promise<boolean> {
-    const { ranges } = set;
-    const { backwards, slices } = this.query;
-    const keysMax = this.keys + keys;
-    // A seek often ends at or beyond the start of the next range, which then needs no seek. A namespace subtree
-    // therefore costs only one seek.
-    let key: string | undefined = '';
-    for (const { from, end, isExact } of ranges) {
-      const isAlone = isExact && ranges.length === 1;
-      for (let next: ReturnType<KeyCursor['seek']> = isAlone ? from : key < from ? cursor.seek(from) : key; ; ) {
-        // Most calls complete synchronously, and an `await` would cost more than the call itself.
-        key = next instanceof Promise ? await next : next;
-        if (key === undefined) return true;
-        if (key >= end) break;
-        if (++this.keys > keysMax && !isExact) return false;
-        const visiting = hasKey(set, key, shapes) && cursor.visit(key, this.span, backwards, this.add);
-        if (visiting instanceof Promise) await visiting;
-        if (this.keys % KEYS_AT_ONCE === 0 && slices.isDue) await slices.next();
-        next = isExact ? end : cursor.seek(keyAfter(key));
-      }
-      // The end of an exact range was not found by a seek, so it must not be reused for the next range.
-      if (isExact && key === end) key = '';
+  private addSet(set: KeySet, cursor: KeyCursor, keys: number, shapes?: PartShapes): boolean | Promise<boolean> {
+    const range = set.ranges[0];
+    if (range === undefined) return true;
+    const walk = { set, cursor, shapes, keysMax: this.keys + keys, rangeAt: 0 };
+    return this.addKeys(walk, range.isExact && set.ranges.length === 1 ? range.from : cursor.seek(range.from));
+  }
+
+  /** A seek often ends at or beyond the start of the next range, so a namespace subtree costs only one. */
+  private addKeys(walk: KeyWalk, first: Found<string>): boolean | Promise<boolean> {
+    for (let key = first; ; ) {
+      if (key instanceof Promise) return key.then((found) => this.addKeys(walk, found));
+      const range = walk.set.ranges[walk.rangeAt];
+      if (key === undefined || range === undefined) return true;
+      if (key >= range.end) walk.rangeAt++;
+      else if (key < range.from) key = walk.cursor.seek(range.from);
+      else if (++this.keys > walk.keysMax && !range.isExact) return false;
+      else key = this.addKey(walk, key, range.isExact ? walk.set.ranges[walk.rangeAt + 1]?.from : keyAfter(key));
     }
-    return true;
+  }
+
+  /** Adds the postings of a key, and then seeks `next`. */
+  private addKey({ set, cursor, shapes }: KeyWalk, key: string, next: string | undefined): Found<string> {
+    const { backwards, slices } = this.query;
+    const visiting = hasKey(set, key, shapes) ? cursor.visit(key, this.span, backwards, this.add) : undefined;
+    const isDue = this.keys % KEYS_AT_ONCE === 0 && slices.isDue;
+    const waiting = isDue ? Promise.resolve(visiting).then(() => slices.next()) : visiting;
+    return andThen(waiting, () => (next === undefined ? undefined : cursor.seek(next)));
   }
 
   private readonly add = (posting: Posting): boolean => {
@@ -223,28 +251,28 @@ export class PostingWindow {
     return this.postings.length > factor * this.limits.postings || this.bytes > factor * this.limits.bytes;
   }
 
-  /** Sorts the postings, and drops whole records from the far end until they fit. */
+  /** Sorts the postings, and drops whole records from the far end until they fit. The old list stays unchanged. */
   private trim(): void {
-    const { postings, limits } = this;
-    if (postings.length === 0) return;
+    const { limits } = this;
     const step = this.query.backwards ? -1 : 1;
-    if (postings.some(({ index }, at) => at > 0 && step * (index - (postings[at - 1]?.index ?? 0)) < 0))
-      postings.sort((left, right) => step * (left.index - right.index));
-    const isCovered = this.covers(postings[postings.length - 1]?.index ?? 0);
-    if (isCovered && postings.length <= limits.postings && this.bytes < limits.bytes) return;
+    let postings = inSearchOrder(this.postings, step);
+    this.postings = postings;
+    const last = postings.at(-1);
+    if (last === undefined) return;
+    if (this.covers(last.index) && postings.length <= limits.postings && this.bytes < limits.bytes) return;
     let fitting = 0;
     for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
       bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);
     const [nearest, excess] = [postings[0], postings[fitting]];
     if (nearest !== undefined && excess?.index === nearest.index) {
       // Too many keys of this record match, so read it from the log instead.
-      postings.splice(0, postings.length, { ...nearest, form: FORMS.log, end: nearest.start });
+      postings = [{ ...nearest, form: FORMS.log, end: nearest.start }];
       this.isCrowded = true;
       this.endBefore(nearest.index + step);
     } else if (excess !== undefined) this.endBefore(excess.index);
-    postings.length = postings.findLastIndex(({ index }) => this.covers(index)) + 1;
-    this.bytes = postings.reduce((sum, { start, end }) => sum + end - start, 0);
-    this.firstView = Math.min(this.firstView, postings.length);
+    this.postings = postings.slice(0, postings.findLastIndex(({ index }) => this.covers(index)) + 1);
+    this.bytes = this.postings.reduce((sum, { start, end }) => sum + end - start, 0);
+    this.firstView = Math.min(this.firstView, this.postings.length);
   }
 
   private endBefore(index: number): void {
@@ -252,6 +280,16 @@ export class PostingWindow {
     if (this.query.backwards) span.from = Math.max(span.from, index + 1);
     else span.to = Math.min(span.to, index - 1);
   }
+}
+
+/** Returns the same list if it is sorted already. `step` is -1 in a backward search. */
+function inSearchOrder(postings: Posting[], step: number): Posting[] {
+  let reached = Number.NEGATIVE_INFINITY;
+  for (const { index } of postings) {
+    if (step * index < reached) return postings.toSorted((left, right) => step * (left.index - right.index));
+    reached = step * index;
+  }
+  return postings;
 }
 
 /** Estimates the number of a part's events in a span. */

@@ -204,34 +204,28 @@ export class Search {
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
     const copiedEnd = endOfCopies(postings, start, end);
     if (copiedEnd === start && start < end) return nearbyRecords(postings, start, end, gapRecordsOf(this.index.log));
-    const copiesOf = view.copyReader(this.selected.namespaces);
-    const rows: EventRow[] = [];
-    let [at, bytes, isReserved] = [start, 0, false];
-    for (; at < copiedEnd; at++) {
+    const copies = view.copies({ namespaces: this.selected.namespaces, afterCounter: 0 });
+    let at = start;
+    for (let isReserved = false; at < copiedEnd; at++) {
       const posting = present(postings[at], 'posting position out of range');
-      const isFull = bytes >= LIMITS.readResponseBytes || (rows.length >= this.wanted && posting.form === FORMS.ids);
-      if (isFull && posting.index !== postings[at - 1]?.index) break;
-      if (bytes > UNRESERVED_BYTES && !isReserved) {
+      const hasEnough = copies.rows.length >= this.wanted && posting.form === FORMS.ids;
+      if ((hasEnough || copies.bytes >= LIMITS.readResponseBytes) && posting.index !== postings[at - 1]?.index) break;
+      if (copies.bytes > UNRESERVED_BYTES && !isReserved) {
         isReserved = true;
         await slices.reserve?.();
       }
-      const reading = copiesOf(posting);
-      const copies = reading instanceof Promise ? await reading : reading;
-      if (copies === undefined) {
+      const adding = copies.add(posting);
+      if (!(adding instanceof Promise ? await adding : adding)) {
         postings[at] = { ...posting, form: FORMS.log };
         return await this.fetch(view, postings, span);
-      }
-      for (const row of copies) {
-        rows.push(row);
-        bytes += row.end - row.start + row.namespace.length;
       }
       if ((at - start) % COPIES_AT_ONCE === COPIES_AT_ONCE - 1 && slices.isDue) await slices.next();
     }
     const rest = at < end ? postings[at]?.index : undefined;
     const through = backwards ? (rest ?? span.from - 1) + 1 : (rest ?? span.to + 1) - 1;
     this.wanted *= GROWTH;
-    const events = await runSliced(slices, decoding(inOrder(rows), this.selected));
-    return { kind: 'events', events, bytes, through: logIndex(through) };
+    const events = await runSliced(slices, decoding(inOrder(copies.rows), this.selected));
+    return { kind: 'events', events, bytes: copies.bytes, through: logIndex(through) };
   }
 
   /** Like {@link next}, but always reads the log. */

@@ -2,7 +2,7 @@
 import { crc32 } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf } from '../../../base/index.js';
-import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, lowerBound, type SortedEntries } from './entries.js';
+import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.js';
 import { IndexFault } from './folder.js';
 
 /*
@@ -101,11 +101,6 @@ export class Block implements SortedEntries {
   /** Negative if the row's key is less than `key`, and 0 if they are equal. */
   compareKey(row: number, key: string): number {
     return compareKeyAt(this.bytes, this.startOf(row), key);
-  }
-
-  /** The first row at or after a key and log index, or `rows` if there is none. */
-  lowerBound(key: string, index: number): number {
-    return lowerBound(this, key, index);
   }
 
   logIndexOf(entry: number): number {

@@ -44,25 +44,18 @@ export function compareEntries(
   return leftLength - rightLength;
 }
 
-/** The length of the common prefix of an entry's key and `key`, which is known to be at least `known`. */
-function sharedLength(bytes: Uint8Array, entry: number, key: string, known: number): number {
+/**
+ * Negative if the entry's key is less than `key`, and 0 if they are equal. Otherwise the magnitude is one more than the
+ * length of their common prefix, which must be at least `known`.
+ */
+export function compareKeyAt(bytes: Uint8Array, entry: number, key: string, known = 0): number {
   const start = entry + 2;
-  const end = Math.min(keyEnd(bytes, entry) - start, key.length);
+  const length = keyEnd(bytes, entry) - start;
+  const end = Math.min(length, key.length);
   let at = known;
   while (at < end && bytes[start + at] === key.charCodeAt(at)) at++;
-  return at;
-}
-
-/** Negative if the entry's key is less than `key`, and 0 if they are equal. */
-export function compareKeyAt(
-  bytes: Uint8Array,
-  entry: number,
-  key: string,
-  shared = sharedLength(bytes, entry, key, 0),
-): number {
-  const length = keyEnd(bytes, entry) - entry - 2;
-  if (shared === length || shared === key.length) return length - key.length;
-  return (bytes[entry + 2 + shared] ?? 0) - key.charCodeAt(shared);
+  const difference = at === end ? length - key.length : (bytes[start + at] ?? 0) - key.charCodeAt(at);
+  return Math.sign(difference) * (at + 1);
 }
 
 /** Sorted entries. Those with equal keys are ordered by log index. */
@@ -84,8 +77,8 @@ export function lowerBound(sorted: SortedEntries, key: string, index: number): n
   while (low < high) {
     const middle = (low + high) >>> 1;
     const entry = sorted.startOf(middle);
-    const shared = sharedLength(bytes, entry, key, Math.min(lowShared, highShared));
-    const order = compareKeyAt(bytes, entry, key, shared);
+    const order = compareKeyAt(bytes, entry, key, Math.min(lowShared, highShared));
+    const shared = order === 0 ? key.length : Math.abs(order) - 1;
     if (order < 0 || (order === 0 && index > 0 && sorted.logIndexOf(entry) < index)) {
       low = middle + 1;
       lowShared = shared;

@@ -1,5 +1,4 @@
 import { andThen } from '../../../async/index.js';
-import type { ActorId, Counter } from '../../../base/index.js';
 import { type EventRow, splitRows } from '../../../wire/index.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
@@ -44,10 +43,7 @@ export function rowOf(posting: Posting | undefined, counter: number): EventRow |
 }
 
 export function rowsIn(posting: Posting): EventRow[] {
-  const { key, count, first, firstActor, bytes, start, end } = posting;
-  if (!isNamespaceKey(key)) return splitRows(posting, '');
-  if (count > 1) return splitRows(posting, textOf(key));
-  return [{ counter: first as Counter, actor: firstActor as ActorId, namespace: textOf(key), bytes, start, end }];
+  return splitRows(posting, isNamespaceKey(posting.key) ? textOf(posting.key) : '');
 }
 
 function partOf({ parts }: Parts, counter: number): IndexPart | undefined {

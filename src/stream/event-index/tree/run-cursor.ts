@@ -8,6 +8,7 @@ import {
   type Span,
 } from '../keys/posting.js';
 import { Block, type Row } from './block.js';
+import { lowerBound } from './entries.js';
 
 /** The B-tree of a file. */
 interface Tree {
@@ -96,7 +97,7 @@ export class RunCursor implements KeyCursor {
 
   /** Moves to the first row at or after a key and log index, or to a leaf's end if that row has a greater key. */
   private moveTo(key: string, index: number): Promise<void> | undefined {
-    this.at = this.leaf.lowerBound(key, index);
+    this.at = lowerBound(this.leaf, key, index);
     return this.isInLeaf(key) ? undefined : this.descend(key, index);
   }
 
@@ -147,7 +148,7 @@ export class RunCursor implements KeyCursor {
   }
 
   private search(key: string, index: number, block: Block, offset: number, height: number): Promise<void> | undefined {
-    const found = block.lowerBound(key, index);
+    const found = lowerBound(block, key, index);
     if (height === 0) return this.arrive(block, offset, found);
     // The sought key is greater than all keys of the file.
     if (found === block.rows && block.compareKey(found - 1, key) < 0) return this.arrive(NO_ROWS, -1, 0);

@@ -1,0 +1,107 @@
+import { andThen } from '../../../async/index.js';
+import type { ActorId, Counter, CounterSet } from '../../../base/index.js';
+import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
+import type { EventRow } from '../../../wire/index.js';
+import { isKindKey } from '../keys/component-keys.js';
+import { namespaceKeyIn } from '../keys/id-pages.js';
+import { isLinkKey, isNamespaceKey, linkKey, passIn, textOf } from '../keys/keys.js';
+import { FORMS, firstPosting, type IndexPart, idsOf, type KeyCursor, type Posting } from '../keys/posting.js';
+import { pageAt, rowOf, rowsIn } from '../tree/point-lookup.js';
+
+export interface CopyTerms {
+  readonly namespaces: NamespaceFilter;
+  /** Events up to this counter are left out. */
+  readonly afterCounter: number;
+  /** Tests the rest of a query. `key` is the one under which the copy was found. */
+  readonly accepts?: ((row: EventRow, key: string) => boolean) | undefined;
+}
+
+/** `hidden` holds the erased events that are not purged yet. */
+export function isErased({ namespace, counter }: EventRow, hidden: CounterSet | undefined): boolean {
+  return namespace === ERASED_NAMESPACE || hidden?.has(counter) === true;
+}
+
+/** Collects the events of postings, one call at a time. It keeps its position, because nearby ids share a leaf. */
+export class CopyCollector {
+  /** The copies so far, without those of erased events. */
+  readonly rows: EventRow[] = [];
+  /** Their size, with their namespaces. */
+  bytes = 0;
+  private readonly parts: readonly IndexPart[];
+  private readonly terms: CopyTerms;
+  private readonly hidden: CounterSet | undefined;
+  private current: { readonly part: IndexPart; readonly pages: KeyCursor; readonly names: KeyCursor } | undefined;
+
+  constructor(parts: readonly IndexPart[], terms: CopyTerms, hidden: CounterSet | undefined) {
+    this.parts = parts;
+    this.terms = terms;
+    this.hidden = hidden;
+  }
+
+  /** Tests the names behind ids and component keys. Returns false if the record must be read from the log. */
+  add(posting: Posting): boolean | Promise<boolean> {
+    const { key, form, count, first, firstActor, bytes, start, end } = posting;
+    if (form === FORMS.log) return false;
+    if (form !== FORMS.rows) return count === 1 ? this.addById(posting, first) : this.addByIds(posting);
+    if (count === 1 && isNamespaceKey(key)) {
+      const row = {
+        counter: first as Counter,
+        actor: firstActor as ActorId,
+        namespace: textOf(key),
+        bytes,
+        start,
+        end,
+      };
+      return this.keep(row, key);
+    }
+    const hasOtherNames = isKindKey(key);
+    for (const row of rowsIn(posting))
+      if (!hasOtherNames || this.terms.namespaces.matches(row.namespace)) this.keep(row, key);
+    return true;
+  }
+
+  /** Returns false if the index has no copy. */
+  private keep(row: EventRow | undefined, key: string): boolean {
+    if (row === undefined) return false;
+    const { afterCounter, accepts } = this.terms;
+    if (row.counter <= afterCounter || isErased(row, this.hidden) || accepts?.(row, key) === false) return true;
+    this.rows.push(row);
+    this.bytes += row.end - row.start + row.namespace.length;
+    return true;
+  }
+
+  private async addByIds(posting: Posting): Promise<boolean> {
+    for (const counter of idsOf(posting).keys()) if (!(await this.addById(posting, counter))) return false;
+    return true;
+  }
+
+  private addById({ key, index }: Posting, counter: number): boolean | Promise<boolean> {
+    const part = this.parts.find(({ tail }) => counter < tail.nextCounter);
+    if (part === undefined) return false;
+    if (this.current?.part !== part) this.current = { part, pages: part.cursor(), names: part.cursor() };
+    const { pages, names } = this.current;
+    return andThen(pageAt(pages, counter), (page) => {
+      const name = page && namespaceKeyIn(page, counter);
+      if (name === undefined) return false;
+      if (!this.terms.namespaces.matches(textOf(name))) return true;
+      if (isLinkKey(key))
+        return this.linked(linkKey(name, passIn(key)), index, counter).then((row) => this.keep(row, key));
+      return andThen(firstPosting(names, name, { from: index, to: index }), (copies) =>
+        this.keep(rowOf(copies, counter), key),
+      );
+    });
+  }
+
+  private async linked(key: string, index: number, counter: number): Promise<EventRow | undefined> {
+    for (const part of this.parts) {
+      if (!part.hasLinks || part.tail.index < index) continue;
+      let row: EventRow | undefined;
+      await part.cursor().visit(key, { from: index, to: index }, false, (posting) => {
+        row = rowOf(posting, counter);
+        return row === undefined;
+      });
+      if (row !== undefined) return row;
+    }
+    return undefined;
+  }
+}
