@@ -104,67 +104,71 @@ export class ByteSink {
   /** Replaces a range of the content with the content of `source`. */
   replace(start: number, end: number, source: ByteSink): void {
     const growth = source.end - (end - start);
-    this.reserve(growth);
+    const oldEnd = this.extend(growth);
     const { buffer } = this;
-    if (growth !== 0) buffer.copyWithin(end + growth, end, this.end);
+    if (growth !== 0) buffer.copyWithin(end + growth, end, oldEnd);
     for (let at = 0; at < source.end; at++) buffer[start + at] = source.buffer[at] ?? 0;
-    this.end += growth;
   }
 
   append(source: Uint8Array, start: number, end: number): void {
-    this.reserve(end - start);
+    let to = this.extend(end - start);
     const { buffer } = this;
     // Creating a view costs more than copying a few bytes.
-    if (end - start > 64) buffer.set(source.subarray(start, end), this.end);
-    else for (let at = start, to = this.end; at < end; ) buffer[to++] = source[at++] ?? 0;
-    this.end += end - start;
+    if (end - start > 64) buffer.set(source.subarray(start, end), to);
+    else for (let at = start; at < end; ) buffer[to++] = source[at++] ?? 0;
+  }
+
+  /** Adds bytes, which the caller must fill in {@link memory}, and returns their offset. */
+  extend(length: number): number {
+    const start = this.end;
+    if (start + length > this.buffer.length) this.grow(start + length);
+    this.end += length;
+    return start;
   }
 
   /** Writes one byte per character. */
   latin1(text: string): void {
-    this.reserve(text.length);
-    const { buffer, end } = this;
-    for (let at = 0; at < text.length; at++) buffer[end + at] = text.charCodeAt(at);
-    this.end = end + text.length;
+    const start = this.extend(text.length);
+    const { buffer } = this;
+    for (let at = 0; at < text.length; at++) buffer[start + at] = text.charCodeAt(at);
   }
 
   /** Writes short ASCII text with a length prefix. Returns false, and writes nothing, for any other text. */
   shortAscii(text: string): boolean {
     const { length } = text;
     if (length >= 0x80) return false;
-    this.reserve(1 + length);
-    const { buffer, end } = this;
-    buffer[end] = length;
+    const start = this.extend(1 + length);
+    const { buffer } = this;
+    buffer[start] = length;
+    let units = 0;
     for (let at = 0; at < length; at++) {
       const unit = text.charCodeAt(at);
-      if (unit >= 0x80) return false;
-      buffer[end + 1 + at] = unit;
+      units |= unit;
+      buffer[start + 1 + at] = unit;
     }
-    this.end = end + 1 + length;
-    return true;
+    if (units >= 0x80) this.end = start;
+    return units < 0x80;
   }
 
   uint16(value: number): void {
-    this.reserve(2);
-    this.buffer[this.end++] = value;
-    this.buffer[this.end++] = value >>> 8;
+    const at = this.extend(2);
+    this.buffer[at] = value;
+    this.buffer[at + 1] = value >>> 8;
   }
 
   uint32(value: number): void {
-    this.reserve(4);
-    const { buffer, end } = this;
-    buffer[end] = value;
-    buffer[end + 1] = value >>> 8;
-    buffer[end + 2] = value >>> 16;
-    buffer[end + 3] = value >>> 24;
-    this.end = end + 4;
+    const at = this.extend(4);
+    const { buffer } = this;
+    buffer[at] = value;
+    buffer[at + 1] = value >>> 8;
+    buffer[at + 2] = value >>> 16;
+    buffer[at + 3] = value >>> 24;
   }
 
   /** Writes an unsigned integer of up to 53 bits. */
   varint(value: number): void {
-    this.reserve(8);
+    let end = this.extend(8);
     const { buffer } = this;
-    let { end } = this;
     if (value >= 0 && value < 0x80) {
       buffer[end] = value;
       this.end = end + 1;
@@ -186,13 +190,8 @@ export class ByteSink {
   /** Writes `content` with a length prefix. */
   prefixed(content: Uint8Array): void {
     this.varint(content.byteLength);
-    this.reserve(content.byteLength);
-    this.buffer.set(content, this.end);
-    this.end += content.byteLength;
-  }
-
-  private reserve(bytes: number): void {
-    if (this.end + bytes > this.buffer.length) this.grow(this.end + bytes);
+    const at = this.extend(content.byteLength);
+    this.buffer.set(content, at);
   }
 
   private grow(needed: number): void {

@@ -196,15 +196,12 @@ export function joinRows(rows: readonly EventRow[], namespace?: string): EventRo
   const sink = size > REUSED_BYTES ? new ByteSink() : joined;
   sink.clear();
   let current = namespace;
-  let block: Buffer | undefined;
-  let view: Uint8Array = sink.bytes;
   for (const row of rows) {
     if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
     current = row.namespace;
-    // Most rows share a block, and taking parts of a plain view is several times faster than of a Buffer.
-    if (row.bytes !== block) view = new Uint8Array(row.bytes.buffer, row.bytes.byteOffset, row.bytes.byteLength);
-    block = row.bytes;
-    sink.append(view, row.start, row.end);
+    const at = sink.extend(row.end - row.start);
+    // Unlike `set`, this needs no view of the row.
+    row.bytes.copy(sink.memory, at, row.start, row.end);
   }
   const last = rows.at(-1);
   return {

@@ -189,12 +189,16 @@ export interface KeyRange {
 /** Disjoint ranges, in ascending order, that hold every namespace that the filter can match. */
 export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
   const all = names?.map((name) => exactRange(keyOf(name))) ?? prefixes.map(prefixRange);
-  if (all.some(({ from }, at) => at > 0 && from <= (all[at - 1]?.from ?? '')))
-    all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
+  if (all.every(followsPrevious)) return all;
+  all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
   const ranges: KeyRange[] = [];
   // Prefix ranges are nested or disjoint, so a range that starts inside another also ends inside it.
-  for (const range of all) if (range.from >= (ranges.at(-1)?.end ?? FIRST_NAMESPACE)) ranges.push(range);
+  for (const range of all) if (followsPrevious(range, ranges.length, ranges)) ranges.push(range);
   return ranges;
+}
+
+function followsPrevious({ from }: KeyRange, at: number, ranges: readonly KeyRange[]): boolean {
+  return from >= (at === 0 ? FIRST_NAMESPACE : (ranges[at - 1]?.end ?? ''));
 }
 
 export function exactRange(key: string): KeyRange {

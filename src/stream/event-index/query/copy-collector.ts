@@ -12,6 +12,8 @@ export interface CopyTerms {
   readonly namespaces: NamespaceFilter;
   /** Events up to this counter are left out. */
   readonly afterCounter: number;
+  /** The size of the copies at which collecting fails. */
+  readonly maxBytes?: number;
   /** Tests the rest of a query. `key` is the one under which the copy was found. */
   readonly accepts?: ((row: EventRow, key: string) => boolean) | undefined;
 }
@@ -38,36 +40,31 @@ export class CopyCollector {
     this.hidden = hidden;
   }
 
-  /** Tests the names behind ids and component keys. Returns false if the record must be read from the log. */
-  add(posting: Posting): boolean | Promise<boolean> {
-    const { key, form, count, first, firstActor, bytes, start, end } = posting;
+  /** Tests the names behind ids and component keys. Returns false if a copy is missing, or the copies are too large. */
+  readonly add = (posting: Posting): boolean | Promise<boolean> => {
+    const { key, form, count } = posting;
     if (form === FORMS.log) return false;
-    if (form !== FORMS.rows) return count === 1 ? this.addById(posting, first) : this.addByIds(posting);
-    if (count === 1 && isNamespaceKey(key)) {
-      const row = {
-        counter: first as Counter,
-        actor: firstActor as ActorId,
-        namespace: textOf(key),
-        bytes,
-        start,
-        end,
-      };
-      return this.keep(row, key);
-    }
+    if (form !== FORMS.rows) return count === 1 ? this.addById(posting, posting.first) : this.addByIds(posting);
+    return count === 1 && isNamespaceKey(key) ? this.keep(soleRowIn(posting), key) : this.addRows(posting);
+  };
+
+  private addRows(posting: Posting): boolean {
+    const { key } = posting;
     const hasOtherNames = isKindKey(key);
-    for (const row of rowsIn(posting))
-      if (!hasOtherNames || this.terms.namespaces.matches(row.namespace)) this.keep(row, key);
+    for (const row of rowsIn(posting)) {
+      if (hasOtherNames && !this.terms.namespaces.matches(row.namespace)) continue;
+      if (!this.keep(row, key)) return false;
+    }
     return true;
   }
 
-  /** Returns false if the index has no copy. */
   private keep(row: EventRow | undefined, key: string): boolean {
     if (row === undefined) return false;
-    const { afterCounter, accepts } = this.terms;
+    const { afterCounter, maxBytes = Number.POSITIVE_INFINITY, accepts } = this.terms;
     if (row.counter <= afterCounter || isErased(row, this.hidden) || accepts?.(row, key) === false) return true;
     this.rows.push(row);
     this.bytes += row.end - row.start + row.namespace.length;
-    return true;
+    return this.bytes <= maxBytes;
   }
 
   private async addByIds(posting: Posting): Promise<boolean> {
@@ -104,4 +101,9 @@ export class CopyCollector {
     }
     return undefined;
   }
+}
+
+/** The bounds of a posting with one copy under its namespace already describe that row. */
+function soleRowIn({ key, first, firstActor, bytes, start, end }: Posting): EventRow {
+  return { counter: first as Counter, actor: firstActor as ActorId, namespace: textOf(key), bytes, start, end };
 }

@@ -64,7 +64,7 @@ export class IndexView {
   }
 
   /** Finds candidates for a query, which may be erased. Read their events with {@link copies} or from the log. */
-  postings(query: WindowQuery, span: Span, limits: WindowLimits): Promise<PostingWindow | undefined> {
+  postings(query: WindowQuery, span: Span, limits: WindowLimits): Found<PostingWindow> {
     return PostingWindow.collect(this.tree.parts, query, span, limits);
   }
 

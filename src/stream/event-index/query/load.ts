@@ -1,8 +1,10 @@
+import { andThen, everyInTurn } from '../../../async/index.js';
 import { ANY_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
 import { type EventRow, eventOfRow } from '../../../wire/index.js';
 import { UNSLICED } from '../../base/ports.js';
 import { isLinkKey, KEY_KINDS } from '../keys/keys.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';
+import type { Found } from '../tree/point-lookup.js';
 import type { CopyTerms } from './copy-collector.js';
 import type { IndexView } from './index-view.js';
 import { planOf } from './query-plan.js';
@@ -26,7 +28,7 @@ export interface LoadTerms extends Span {
  * Returns the index's copies of all matching events in a span, in ascending order. Returns undefined if the copies are
  * too many or too large, if some events are only in the log, or if finding them would take long.
  */
-export async function loadRows(view: IndexView, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
+export function loadRows(view: IndexView, query: Query, terms: LoadTerms): Found<EventRow[]> {
   const { from, to, afterCounter, maxBytes, linkIndex } = terms;
   if (from > to) return [];
   const plan = planOf(query);
@@ -34,19 +36,14 @@ export async function loadRows(view: IndexView, query: Query, terms: LoadTerms):
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
   // A backward search costs more, but it can stop at `afterCounter` without knowing which record holds it.
   const backwards = afterCounter >= terms.firstCounter;
-  const window = await view.postings(
-    { plan, backwards, afterCounter, slices: UNSLICED, withLinks: linkIndex > 0 },
-    { from, to },
-    limits,
-  );
-  if (window?.span.from !== from || window.span.to !== to) return undefined;
-  if (idCountOf(window.postings) > IDS_MAX) return undefined;
-  const copies = view.copies({ namespaces: query.namespaces, afterCounter, accepts: rowTestOf(query) });
-  for (const posting of backwards ? window.postings.reverse() : window.postings) {
-    const adding = copies.add(posting);
-    if (!(adding instanceof Promise ? await adding : adding) || copies.bytes > maxBytes) return undefined;
-  }
-  return inOrder(copies.rows);
+  const search = { plan, backwards, afterCounter, slices: UNSLICED, withLinks: linkIndex > 0 };
+  return andThen(view.postings(search, terms, limits), (window) => {
+    if (window?.span.from !== from || window.span.to !== to || idCountOf(window.postings) > IDS_MAX) return undefined;
+    const copies = view.copies({ namespaces: query.namespaces, afterCounter, maxBytes, accepts: rowTestOf(query) });
+    const postings = backwards ? window.postings.reverse() : window.postings;
+    const adding = everyInTurn(postings, copies.add);
+    return andThen(adding, (isCopied) => (isCopied ? inOrder(copies.rows) : undefined));
+  });
 }
 
 function idCountOf(postings: readonly Posting[]): number {

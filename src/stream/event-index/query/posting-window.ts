@@ -1,4 +1,4 @@
-import { andThen, type TimeSlices } from '../../../async/index.js';
+import { andThen, everyInTurn, type TimeSlices } from '../../../async/index.js';
 import { exactRange, keyAfter, LINK_PREFIX } from '../keys/keys.js';
 import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from '../keys/posting.js';
 import type { Found } from '../tree/point-lookup.js';
@@ -87,29 +87,19 @@ export class PostingWindow {
    * Collects a window from the parts of an index. The window ends before a part with too many keys to examine. Returns
    * undefined if that is the first part.
    */
-  static async collect(
+  static collect(
     parts: readonly IndexPart[],
     query: WindowQuery,
     span: Span,
     limits: WindowLimits,
-  ): Promise<PostingWindow | undefined> {
+  ): Found<PostingWindow> {
     const window = new PostingWindow(query, span, limits);
-    for (const part of query.backwards ? parts.toReversed() : parts) {
-      if (part.after >= window.span.to || part.tail.index < window.span.from) continue;
-      if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) continue;
-      const cursor = part.cursor();
-      for (const choice of query.plan.choices) {
-        if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) continue;
-        const adding = window.addChoice(part, cursor, choice, '');
-        if (adding instanceof Promise ? await adding : adding) continue;
-        window.endBefore(query.backwards ? part.tail.index : part.after + 1);
-        break;
-      }
-      if (window.exceeds(1)) window.trim();
-    }
-    if (query.withLinks && !(await window.addLinks(parts))) return undefined;
-    window.trim();
-    return window.span.from <= window.span.to ? window : undefined;
+    const adding = everyInTurn(query.backwards ? parts.toReversed() : parts, (part) => window.addPart(part));
+    const linking = query.withLinks ? andThen(adding, () => window.addLinks(parts)) : adding;
+    return andThen(linking, (isComplete) => {
+      window.trim();
+      return isComplete && window.span.from <= window.span.to ? window : undefined;
+    });
   }
 
   covers(index: number): boolean {
@@ -130,6 +120,20 @@ export class PostingWindow {
     this.firstView = postings.length;
   }
 
+  /** Always continues with the next part, which is skipped if the window has ended before it. */
+  private addPart(part: IndexPart): boolean | Promise<boolean> {
+    const { span, query } = this;
+    if (part.after >= span.to || part.tail.index < span.from) return true;
+    if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) return true;
+    const cursor = part.cursor();
+    const adding = everyInTurn(query.plan.choices, (choice) => this.addChoice(part, cursor, choice, ''));
+    return andThen(adding, (isAdded) => {
+      if (!isAdded) this.endBefore(query.backwards ? part.tail.index : part.after + 1);
+      if (this.exceeds(1)) this.trim();
+      return true;
+    });
+  }
+
   /** Returns false if there are too many keys. A link follows its event, so any later part may hold one. */
   private async addLinks(parts: readonly IndexPart[]): Promise<boolean> {
     const { span, query } = this;
@@ -145,6 +149,7 @@ export class PostingWindow {
 
   /** Adds the postings of one of a choice's alternatives. Returns false if all have too many keys. */
   private addChoice(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): boolean | Promise<boolean> {
+    if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) return true;
     const first = choice.sets[0];
     if (first?.namespaces === undefined || part.format === 2) return this.addCheapest(part, cursor, choice, lead);
     const hasFewNames = choice.manyNamesAfter !== part.after && this.tryAdd(first, cursor, UNCOUNTED);
@@ -231,7 +236,7 @@ export class PostingWindow {
     const { backwards, slices } = this.query;
     const visiting = hasKey(set, key, shapes) ? cursor.visit(key, this.span, backwards, this.add) : undefined;
     const isDue = this.keys % KEYS_AT_ONCE === 0 && slices.isDue;
-    const waiting = isDue ? Promise.resolve(visiting).then(() => slices.next()) : visiting;
+    const waiting = isDue ? andThen(visiting, () => slices.next()) : visiting;
     return andThen(waiting, () => (next === undefined ? undefined : cursor.seek(next)));
   }
 

@@ -61,20 +61,23 @@ export const UNLISTED_CHOICE: Choice = {
 };
 
 export function planOf({ namespaces, items }: Query): QueryPlan {
-  const byName = (): Choice[] => [{ sets: [namespaceKeys(namespaces)], components: new ComponentPlan(namespaces) }];
-  const choices: Choice[] =
-    items?.map((item) => ({
-      sets: keySetsOf(item, namespaces),
-      components: new ComponentPlan(item.namespaces, namespaces),
-    })) ?? byName();
-  if (
-    choices.some(
-      ({ sets: [first], components }) => first?.namespaces && spansAll(first.namespaces) && !components.isUsable,
-    )
-  )
-    return { choices: byName(), isWide: true };
+  const choices = items?.map((item) => choiceOf(item, namespaces)) ?? [choiceByName(namespaces)];
+  if (choices.some(isWide)) return { choices: [choiceByName(namespaces)], isWide: true };
   if (items?.some(({ tags }) => tags.length > 0)) choices.push(UNLISTED_CHOICE);
   return { choices, isWide: false };
+}
+
+function choiceOf(item: ItemMatcher, required: NamespaceFilter): Choice {
+  return { sets: keySetsOf(item, required), components: new ComponentPlan(item.namespaces, required) };
+}
+
+function choiceByName(namespaces: NamespaceFilter): Choice {
+  return { sets: [namespaceKeys(namespaces)], components: new ComponentPlan(namespaces) };
+}
+
+function isWide({ sets, components }: Choice): boolean {
+  const namespaces = sets[0]?.namespaces;
+  return namespaces !== undefined && spansAll(namespaces) && !components.isUsable;
 }
 
 /** The choices that find the events of a plan under their link keys. */

@@ -53,11 +53,11 @@ export class RunCursor implements KeyCursor {
 
   private walk(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): Promise<void> | undefined {
     while (this.isAt(key)) {
-      const postings = this.postingsIn(key, this.leaf.row(this.at));
-      for (const posting of backwards ? postings.reverse() : postings) {
-        if (backwards ? posting.index < span.from : posting.index > span.to) return undefined;
-        if (posting.index >= span.from && posting.index <= span.to && !visitor(posting)) return undefined;
-      }
+      const row = this.leaf.row(this.at);
+      const wantsMore = backwards
+        ? this.visitBackwards(key, row, span, visitor)
+        : this.visitRow(key, row, span, visitor);
+      if (!wantsMore) return undefined;
       const stepping = backwards ? this.stepBack(key) : this.stepForward(key);
       if (stepping !== undefined) return stepping.then(() => this.walk(key, span, backwards, visitor));
     }
@@ -73,7 +73,10 @@ export class RunCursor implements KeyCursor {
     if (posting === undefined) return undefined;
     const row = this.leaf.row(this.at);
     let eventsBefore = row.offset;
-    for (const { index, count } of this.postingsIn(key, row)) if (index < posting.index) eventsBefore += count;
+    this.visitRow(key, row, { from: 0, to: posting.index - 1 }, ({ count }) => {
+      eventsBefore += count;
+      return true;
+    });
     return { posting, eventsBefore };
   }
 
@@ -85,14 +88,23 @@ export class RunCursor implements KeyCursor {
     return this.at >= 0 && this.at < this.leaf.rows && this.leaf.compareKey(this.at, key) === 0;
   }
 
-  private postingsIn(key: string, { start, end }: Row): Posting[] {
-    const postings: Posting[] = [];
+  /** Returns false if the span or the visitor ends within the row. */
+  private visitRow(key: string, { start, end }: Row, span: Span, visitor: PostingVisitor): boolean {
     for (let position = start; position < end; ) {
       const posting = readPosting(key, this.leaf.bytes, position);
-      postings.push(posting);
+      if (posting.index > span.to || (posting.index >= span.from && !visitor(posting))) return false;
       position = posting.end;
     }
-    return postings;
+    return true;
+  }
+
+  private visitBackwards(key: string, row: Row, { from, to }: Span, visitor: PostingVisitor): boolean {
+    const postings: Posting[] = [];
+    this.visitRow(key, row, { from: 0, to }, (posting) => {
+      postings.push(posting);
+      return true;
+    });
+    return postings.reverse().every((posting) => posting.index >= from && visitor(posting));
   }
 
   /** Moves to the first row at or after a key and log index, or to a leaf's end if that row has a greater key. */
