@@ -8,5 +8,6 @@ export { everyInTurn } from './in-turn.js';
 export { Semaphore } from './semaphore.js';
 export { SerialQueue } from './serial-queue.js';
 export { runSliced, TimeSlicer, type TimeSlices, type Waiter } from './time-slicer.js';
+export { Wakeup } from './wakeup.js';
 export { WeightedSemaphore } from './weighted-semaphore.js';
 export { withTimeout } from './with-timeout.js';

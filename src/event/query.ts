@@ -122,7 +122,10 @@ function checkQuery(terms: QueryTerms, names: TermNames): void {
 
 /** Checks that the items together are no larger than `queries` queries may be. */
 export function checkSize(items: readonly QueryItem[], field: string, queries: number): void {
-  let [patternCount, patternBytes, templateCount, otherBytes] = [0, 0, 0, 0];
+  let patternCount = 0;
+  let patternBytes = 0;
+  let templateCount = 0;
+  let otherBytes = 0;
   for (const { globs, subtrees, templates, types, tags } of items) {
     patternCount += (globs?.length ?? 0) + (subtrees?.length ?? 0);
     patternBytes += bytesOf(globs) + bytesOf(subtrees);
@@ -153,5 +156,9 @@ function checkLimit(field: string, count: number, limit: number, unit: string): 
 }
 
 function bytesOf(texts: readonly string[] | undefined): number {
-  return texts?.reduce((sum, text) => sum + (utf8Length(text) ?? text.length), 0) ?? 0;
+  return texts?.reduce(addBytes, 0) ?? 0;
+}
+
+function addBytes(sum: number, text: string): number {
+  return sum + (utf8Length(text) ?? text.length);
 }

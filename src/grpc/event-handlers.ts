@@ -59,13 +59,13 @@ export function produceHandler(events: EventUseCases): ProduceHandler {
 /** Shared by EventService and MultiplexService. */
 export function readHandlers(events: EventUseCases): ReadHandlers {
   return {
-    read: async (request, stream, { caller, signal }) => {
+    read: (request, stream, { caller, signal }) => {
       const sink: ReadSink = {
         send: (part) => stream.send({ content: partToProto(part) }),
         whenOpen: () => stream.whenOpen(),
         encoded: { format: 'protobuf', send: ({ bytes }) => stream.send(new EncodedReadResponse(bytes)) },
       };
-      await events.readInto(caller, readFromProto(request), sink, signal);
+      return events.readInto(caller, readFromProto(request), sink, signal);
     },
     get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
   };
@@ -84,7 +84,7 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
   rejectSeconds(untilMs, 'until_ms');
   return {
     ...request,
-    filter: { ...filter, globs: [...(glob === '' ? [] : [glob]), ...(filter?.globs ?? [])] },
+    filter: glob === '' ? (filter ?? {}) : { ...filter, globs: [glob, ...(filter?.globs ?? [])] },
     untilMs: untilMs || undefined,
     consistency,
   };

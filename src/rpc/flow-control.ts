@@ -134,6 +134,9 @@ function observed(promise: Promise<void>): Promise<void> {
 
 type Sender = Pick<ResponseSender<unknown>, 'endStalled'>;
 
+/** Its signal is aborted when the caller disconnects. Creating one is costly, so it is read only for a wait. */
+type Call = { readonly signal: AbortSignal };
+
 /**
  * A budget for responses that are encoded but not yet written to a connection. Each call gets a fair share. Budgets
  * nest: a caller's connection within that caller's total, and that within the server's.
@@ -167,12 +170,11 @@ export class UnsentResponses {
   }
 
   /** Returns undefined if a response may be sent now, or a promise that resolves when it may. */
-  whenOpen(signal: () => AbortSignal): Promise<void> | undefined {
+  whenOpen(call: Call): Promise<void> | undefined {
     // Queue only if the budget is exhausted. A reader checks again after waiting, and if it then queued behind the
     // other readers, none would ever make progress.
-    const waiting = this.capacity.isExhausted ? this.capacity.take(0, signal()) : undefined;
-    if (waiting === undefined) return this.outer?.whenOpen(signal);
-    return this.endStalledDuring(waiting).then(() => this.outer?.whenOpen(signal));
+    const waiting = this.capacity.isExhausted ? this.capacity.take(0, call.signal) : undefined;
+    return waiting === undefined ? this.outer?.whenOpen(call) : this.endStalledDuring(waiting, call);
   }
 
   /** Adjusts a call's unsent bytes by `bytes`, which may be negative. */
@@ -195,13 +197,14 @@ export class UnsentResponses {
   }
 
   /** Ends stalled calls while `waiting` is pending. Otherwise a few of them could block all other calls forever. */
-  private async endStalledDuring(waiting: Promise<void>): Promise<void> {
+  private async endStalledDuring(waiting: Promise<void>, call: Call): Promise<void> {
     const timer = setInterval(() => this.endStalled(), LIMITS.unsentStallMs / 5);
     try {
       await waiting;
     } finally {
       clearInterval(timer);
     }
+    await this.outer?.whenOpen(call);
   }
 
   private endStalled(): void {
@@ -216,8 +219,7 @@ interface ResponseSenderOptions<Message> {
   readonly sink: MessageSink;
   readonly encode: (message: Message) => Uint8Array;
   readonly unsent: UnsentResponses;
-  /** Aborted when the caller disconnects. */
-  readonly signal: () => AbortSignal;
+  readonly call: Call;
   /** Resets the call, discarding its unsent responses. */
   readonly reset: () => void;
 }
@@ -244,7 +246,7 @@ export class ResponseSender<Message> {
    * earlier would only occupy memory.
    */
   whenOpen(): Promise<void> | undefined {
-    return this.unsent.whenOpen(this.options.signal);
+    return this.unsent.whenOpen(this.options.call);
   }
 
   /** Returns undefined if the next response may be sent now, or a promise to await. Rejects if the call is broken. */

@@ -288,7 +288,7 @@ function budgetedResponses(call: Call, surface: SurfaceCall & Writable, support:
     encode: support.encode,
     unsent: support.inbound.unsentOf(surface.metadata),
     sink: surface,
-    signal: () => call.signal,
+    call,
     // Clients see this as RESOURCE_EXHAUSTED. grpc-js itself cannot end a call whose responses are blocked.
     reset: () => support.inbound.streamOf(surface.metadata)?.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
   });

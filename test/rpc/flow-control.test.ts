@@ -28,7 +28,7 @@ class Call {
       // Each message is a number that gives its encoded length.
       encode: (length) => new Uint8Array(length),
       unsent,
-      signal: () => this.leaving.signal,
+      call: this.leaving,
       reset: () => this.leave(),
     });
   }

@@ -1,4 +1,4 @@
-import type { SerialQueue } from '../../async/index.js';
+import { type SerialQueue, Wakeup } from '../../async/index.js';
 import { type Caller, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   CARRIED,
@@ -70,8 +70,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   private countedBytes = 0;
   /** The bytes of requests whose credit has not been returned yet. */
   private consumedBytes = 0;
-  private unblocked: Promise<void> | undefined;
-  private wake: (() => void) | undefined;
+  private readonly unblocked = new Wakeup();
 
   constructor(id: number, { method, handler }: Route, carrier: Carrier) {
     const { caller } = carrier.context;
@@ -327,17 +326,11 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   private whenUnblocked(): Promise<void> | undefined {
-    if (!this.isBlocked) return undefined;
-    this.unblocked ??= new Promise((resolve) => {
-      this.wake = resolve;
-    });
-    return this.unblocked;
+    return this.isBlocked ? this.unblocked.wait() : undefined;
   }
 
   private wakeIfUnblocked(): void {
-    if (this.unblocked === undefined || this.isBlocked) return;
-    this.unblocked = undefined;
-    this.wake?.();
+    if (this.unblocked.isAwaited && !this.isBlocked) this.unblocked.wake();
   }
 
   private whenRoomForEvent(): Promise<void> | undefined {
@@ -345,7 +338,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   private whenBudgeted(): Promise<void> | undefined {
-    const waiting = this.carrier.nested.unsent.whenOpen(() => this.signal);
+    const waiting = this.carrier.nested.unsent.whenOpen(this);
     waiting?.catch(ignoreFailure);
     return waiting;
   }

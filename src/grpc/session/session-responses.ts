@@ -1,3 +1,4 @@
+import { Wakeup } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
 import { type FrameQueue, type NestedCalls, Outbox, type OutboxOptions } from '../../rpc/index.js';
 import type { proto } from '../../wire/index.js';
@@ -15,8 +16,7 @@ export class SessionResponses {
   private unsentBytes = 0;
   private chargedBytes = 0;
   private linger: NodeJS.Timeout | undefined;
-  private room: Promise<void> | undefined;
-  private onRoom: (() => void) | undefined;
+  private readonly room = new Wakeup();
   private isLingering = false;
   /** `ended`: no more frames are accepted. `closed`: the gRPC stream has released its memory. */
   private state: 'open' | 'ended' | 'closed' = 'open';
@@ -54,18 +54,12 @@ export class SessionResponses {
     if (this.chargedBytes === 0) unsent.emptied(this);
     else if (before === 0 || bytes < 0) unsent.progressed(this);
     unsent.changed(this, this.chargedBytes - before);
-    if (this.room === undefined || this.isFull) return;
-    this.room = undefined;
-    this.onRoom?.();
+    if (this.room.isAwaited && !this.isFull) this.room.wake();
   }
 
   /** Returns a promise, which never rejects, if the session has used up its share of the budget. */
   whenRoom(): Promise<void> | undefined {
-    if (!this.isFull) return undefined;
-    this.room ??= new Promise((resolve) => {
-      this.onRoom = resolve;
-    });
-    return this.room;
+    return this.isFull ? this.room.wait() : undefined;
   }
 
   /** Called by the budget if the client reads nothing while other callers wait for memory. */

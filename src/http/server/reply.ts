@@ -59,7 +59,7 @@ export class Reply {
       encode: (piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece),
       sink: { write: (piece, written) => begin().write(piece, written) },
       unsent: this.unsent,
-      signal: () => signal,
+      call: { signal },
       reset: () => this.abort(),
     });
     const leave = (): void => pieces.break(new FlotillaError('CANCELLED', 'the caller disconnected'));

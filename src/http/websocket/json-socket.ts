@@ -66,7 +66,7 @@ export class JsonSocket {
       encode: Buffer.from,
       sink: { write: (bytes, written) => socket.send(bytes as Uint8Array, { binary: false }, written) },
       unsent,
-      signal: () => this.left.signal,
+      call: this.left,
       reset: () => socket.terminate(),
     });
     // Errors surface when the stream is read. Without listeners, they would crash the process.

@@ -122,7 +122,7 @@ export class LocalCall implements CallContext {
       encode: this.options.method.encode,
       unsent: this.options.unsent,
       sink: { write: (bytes: Uint8Array, taken) => this.write(bytes, taken) },
-      signal: () => this.signal,
+      call: this,
       reset: () => this.cut('the reader was too slow'),
     });
     this.senders.push(sender);

@@ -83,10 +83,15 @@ export interface Scope extends NamespaceFilter {
  * per event instead (see `countEvents`).
  */
 export function namespacesFor(caller: Caller, action: Action, stream?: string, group?: GroupTarget): Scope | undefined {
-  const granted = caller.permissions.filter((permission) => covers(permission, action, stream, group));
-  const first = granted[0];
+  const applies = (permission: Permission): boolean => covers(permission, action, stream, group);
+  const first = caller.permissions.find(applies);
   if (first === undefined) throw denied(caller, action, stream, groupsHint(caller, action, stream));
   if (action !== 'append') caller.meter?.call(action);
+  return first.namespaces.length === 0 ? undefined : scopeOfAll(first, caller.permissions.filter(applies));
+}
+
+/** Returns the namespaces of some permissions together, or undefined for all. `first` is the first of them. */
+function scopeOfAll(first: Permission, granted: readonly Permission[]): Scope | undefined {
   if (granted.some(({ namespaces }) => namespaces.length === 0)) return undefined;
   const known = SCOPES.get(first) ?? [];
   for (const { permissions, scope } of known)

@@ -5,13 +5,7 @@ import type { Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import { pulled, type Sink } from '../read/read-request.js';
-import {
-  findStream,
-  type LeaderScope,
-  type NoLocalReplicaError,
-  type Streams,
-  withLeaderHint,
-} from '../streams/streams.js';
+import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
 import { LeaderLocator } from './leader-locator.js';
 import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
 
@@ -125,13 +119,17 @@ export class Dispatcher {
     return async (caller, request, signal) => {
       const context = this.authorize(operation, caller, request, signal);
       if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
-      const here = async (): Promise<unknown> => await run(context, request);
-      const remote = async (to: ActorId, missing?: NoLocalReplicaError): Promise<unknown> => {
-        const done = await this.forward(to, operation, context, request);
-        if (isRouted && operation.effect !== 'read') await missing?.observeWrite((done as Done).appliedIndex);
-        return done;
-      };
-      const response = await (needsReplica ? this.locator.run(caller, here, remote) : here());
+      let response: unknown;
+      try {
+        response = await run(context, request);
+      } catch (error) {
+        if (!needsReplica) throw error;
+        response = await this.locator.forwardAfter(error, caller, async (to, missing) => {
+          const done = await this.forward(to, operation, context, request);
+          if (isRouted && operation.effect !== 'read') await missing?.observeWrite((done as Done).appliedIndex);
+          return done;
+        });
+      }
       return isRouted ? (response as Done).answer : response;
     };
   }
@@ -158,16 +156,26 @@ export class Dispatcher {
     return async (caller, request, sink, signal) => {
       const context = authorize(caller, request, sink, signal);
       if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
-      const forward = async (to: ActorId): Promise<void> => {
-        const relay = this.relayed.open(to, caller, { name, request }, { isLasting: true, probesOften: true, signal });
-        try {
-          await relay.receive((part) => sink.send(part as Part));
-        } catch (error) {
-          throw asRetryable(error);
-        }
-      };
-      await this.locator.run(caller, () => handler(context, request), forward);
+      try {
+        await handler(context, request);
+      } catch (error) {
+        await this.locator.forwardAfter(error, caller, (to) => this.forwardStreaming(to, name, context, request));
+      }
     };
+  }
+
+  private async forwardStreaming<Part>(
+    to: ActorId,
+    name: string,
+    { caller, sink, signal }: StreamingContext<Part>,
+    request: StreamRequest,
+  ): Promise<void> {
+    const relay = this.relayed.open(to, caller, { name, request }, { isLasting: true, probesOften: true, signal });
+    try {
+      await relay.receive((part) => sink.send(part as Part));
+    } catch (error) {
+      throw asRetryable(error);
+    }
   }
 
   /** Checks the version for a message within a session. Returns undefined if there is nothing to wait for. */

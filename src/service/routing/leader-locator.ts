@@ -34,11 +34,20 @@ export class LeaderLocator {
     try {
       return await here();
     } catch (error) {
-      if (caller.via !== undefined) throw error;
-      if (error instanceof IndexNotReady && error.forwardTo !== undefined) return await remote(error.forwardTo);
-      if (!(error instanceof NoLocalReplicaError)) throw error;
-      return await this.atLeader(caller, error, (to) => remote(to, error));
+      return await this.forwardAfter(error, caller, remote);
     }
+  }
+
+  /** The second half of {@link run}. Rejects with `error` if another node cannot do better. */
+  async forwardAfter<Result>(
+    error: unknown,
+    caller: Caller,
+    remote: (to: ActorId, missing?: NoLocalReplicaError) => Promise<Result>,
+  ): Promise<Result> {
+    if (caller.via !== undefined) throw error;
+    if (error instanceof IndexNotReady && error.forwardTo !== undefined) return await remote(error.forwardTo);
+    if (!(error instanceof NoLocalReplicaError)) throw error;
+    return await this.atLeader(caller, error, (to) => remote(to, error));
   }
 
   /** Retries on NOT_LEADER, which is safe because a deposed or transferring leader has not executed the call. */

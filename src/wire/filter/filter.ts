@@ -68,12 +68,14 @@ export function filterOfKey(key: string): Filter {
   return globs === null ? filter : { ...filter, namespaces: narrowed(filter.namespaces, compileNamespaces({ globs })) };
 }
 
+const NONE: readonly string[] = [];
+
 function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
-  const texts = textsOf(terms);
+  const { globs = NONE, exclude = NONE, types = NONE, where = NONE } = terms;
+  const texts = globs.concat(exclude, types, where);
   checkCount(texts);
   const query = compileQuery(terms);
   checkBytes(texts);
-  const { where = [] } = terms;
   const conditions = where.map((term, at) => compileCondition(parse(term, `where[${at}]`)));
   return filterOfQuery(query, conditions);
 }
@@ -101,8 +103,4 @@ function checkBytes(texts: readonly string[]): void {
   const bytes = texts.reduce((sum, text) => sum + Buffer.byteLength(text), 0);
   if (bytes <= LIMITS.filterBytes) return;
   throw invalidArgument(`filter: ${bytes} bytes exceed the limit of ${LIMITS.filterBytes}`);
-}
-
-function textsOf({ globs = [], exclude = [], types = [], where = [] }: FilterTerms): string[] {
-  return [...globs, ...exclude, ...types, ...where];
 }
