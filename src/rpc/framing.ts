@@ -3,18 +3,19 @@ import { encodeMessage } from '../wire/index.js';
 /** The gRPC message prefix: a compression flag and the length. */
 export const PREFIX_BYTES = 5;
 
-/** Encodes a message with its gRPC prefix. Large fields are copied only once. */
-export function encodeFramed(type: Parameters<typeof encodeMessage<never>>[0], message: unknown): Buffer {
-  let framed: Buffer<ArrayBuffer> | undefined;
-  const body = encodeMessage(type, message as never, (bytes) => {
-    framed = Buffer.allocUnsafe(PREFIX_BYTES + bytes);
-    return framed.subarray(PREFIX_BYTES);
-  });
-  if (framed === undefined) {
-    framed = Buffer.allocUnsafe(PREFIX_BYTES + body.byteLength);
-    framed.set(body, PREFIX_BYTES);
-  }
-  framed[0] = 0;
-  framed.writeUInt32BE(body.byteLength, 1);
+const EMPTY_PREFIX = new Uint8Array(PREFIX_BYTES);
+
+type MessageType = Parameters<typeof encodeMessage<never>>[0];
+type Writer = Parameters<MessageType['encode']>[1];
+
+const FRAMED = {
+  encode: ({ type, message }: { type: MessageType; message: unknown }, writer: Writer): Writer =>
+    type.encode(message as never, writer.raw(EMPTY_PREFIX)),
+};
+
+/** Encodes a message with its gRPC prefix. It must not be an `EncodedMessage`. */
+export function encodeFramed(type: MessageType, message: unknown): Buffer {
+  const framed = encodeMessage(FRAMED, { type, message });
+  framed.writeUInt32BE(framed.byteLength - PREFIX_BYTES, 1);
   return framed;
 }

@@ -45,6 +45,17 @@ test('a reused MessageWriter writes the same bytes as the protobuf library', () 
   assert.ok(writer.capacityBytes < NOISE.byteLength, 'large fields bypass the buffer');
 });
 
+test('text is read as by the protobuf library, and refused if it is truncated or not UTF-8', () => {
+  const text = fc.oneof(fc.string({ maxLength: 140, size: 'max' }), fc.string({ unit: 'grapheme' }));
+  const check = (first: string, second: string): void => {
+    const reader = new MessageReader(new BinaryWriter().string(first).string(second).finish(), false);
+    assert.deepEqual([reader.string(), reader.string(), reader.pos], [first, second, reader.len]);
+  };
+  fc.assert(fc.property(text, text, check), { numRuns: 500 });
+  assert.throws(() => new MessageReader(Uint8Array.of(2, 0x61), false).string(), /premature EOF/);
+  assert.throws(() => new MessageReader(Uint8Array.of(2, 0x61, 0xff), false).string(), TypeError);
+});
+
 test('64-bit integers of every width are written and read as by the protobuf library', () => {
   for (let bits = 0; bits <= 53; bits++) {
     for (const value of [2 ** bits - 1, 2 ** bits, Math.floor(2 ** bits / 3)].filter(Number.isSafeInteger)) {

@@ -6,16 +6,29 @@ const decodeUtf8 = (bytes: Uint8Array): string => strictUtf8.decode(bytes);
 /** A varint of this many bytes is below 2^49, which is enough for counters and timestamps. */
 const SHORT_VARINT_BYTES = 7;
 
-/** Rejects invalid UTF-8, and reads small 64-bit numbers without the cost of a BigInt. */
+/** Shorter text has a length of one byte. */
+const SHORT_TEXT_BYTES = 128;
+
+/** Rejects invalid UTF-8, and reads short text and small 64-bit numbers without a decoder or a BigInt. */
 export class MessageReader extends BinaryReader {
-  private readonly source: Uint8Array;
+  private readonly source: Buffer;
   /** Whether a signed value above 2^53 - 1 is clamped. */
   private readonly saturates: boolean;
 
   constructor(bytes: Uint8Array, saturates: boolean) {
     super(bytes, decodeUtf8);
-    this.source = bytes;
+    this.source = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.saturates = saturates;
+  }
+
+  override string(): string {
+    const { source } = this;
+    const start = this.pos + 1;
+    const length = source[this.pos] ?? SHORT_TEXT_BYTES;
+    const end = start + length;
+    if (length >= SHORT_TEXT_BYTES || end > this.len || !isAscii(source, start, end)) return super.string();
+    this.pos = end;
+    return source.toString(undefined, start, end);
   }
 
   override uint64(): bigint | string {
@@ -40,4 +53,10 @@ export class MessageReader extends BinaryReader {
     }
     return undefined;
   }
+}
+
+function isAscii(bytes: Uint8Array, start: number, end: number): boolean {
+  let all = 0;
+  for (let at = start; at < end; at++) all |= bytes[at] ?? 0;
+  return all < 0x80;
 }

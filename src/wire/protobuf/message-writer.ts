@@ -26,14 +26,11 @@ interface Insertion {
  */
 export class MessageWriter extends BinaryWriter {
   /** In output order. */
-  private insertions: Insertion[] = [];
+  private readonly insertions: Insertion[] = [];
+  private readonly state = this as unknown as WriterState;
 
   get capacityBytes(): number {
     return this.state.buffer.byteLength;
-  }
-
-  private get state(): WriterState {
-    return this as unknown as WriterState;
   }
 
   /** Every tag and length is written here. The library's checks would be compiled into every caller. */
@@ -75,8 +72,11 @@ export class MessageWriter extends BinaryWriter {
   }
 
   override join(): this {
+    return this.insertions.length === 0 ? super.join() : this.joinAroundInsertions();
+  }
+
+  private joinAroundInsertions(): this {
     const { insertions } = this;
-    if (insertions.length === 0) return super.join();
     const { buffer, pos, stackPos } = this.state;
     const start = stackPos.at(-1) ?? pos;
     const first = insertions.findLastIndex(({ at }) => at <= start) + 1;
@@ -103,7 +103,7 @@ export class MessageWriter extends BinaryWriter {
     }
     message.set(state.buffer.subarray(from, state.pos), to);
     state.pos = 0;
-    this.insertions = [];
+    if (insertions.length > 0) insertions.length = 0;
     return message;
   }
 }

@@ -35,7 +35,7 @@ export function encodeMessage<T>(
   type.encode(message, writer);
   const bytes = writer.finish(allocate);
   if (writer.capacityBytes <= KEPT_BYTES) kept = writer;
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** A generated message type. */

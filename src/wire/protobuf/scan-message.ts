@@ -13,6 +13,8 @@ interface Level {
   readonly end: number;
   /** The field number of a protobuf group, or 0 for a message. */
   readonly group: number;
+  readonly depth: number;
+  readonly outer: Level | undefined;
 }
 
 /**
@@ -43,14 +45,13 @@ export function varintOf(bytes: Uint8Array, field: number): bigint {
 
 class MessageScan {
   private readonly bytes: Uint8Array;
-  private readonly outer: Level[] = [];
   private counts: Map<RepeatedMax, number> | undefined;
   private level: Level;
   private at = 0;
 
   constructor(schema: MessageSchema, bytes: Uint8Array) {
     this.bytes = bytes;
-    this.level = { schema, end: bytes.byteLength, group: 0 };
+    this.level = { schema, end: bytes.byteLength, group: 0, depth: 0, outer: undefined };
   }
 
   run(fieldsMax: number): number | undefined {
@@ -58,7 +59,7 @@ class MessageScan {
     while (true) {
       while (this.at === this.level.end) {
         if (this.level.group !== 0) throw malformedMessage(`the group of field ${this.level.group} has no end`);
-        const outer = this.outer.pop();
+        const { outer } = this.level;
         if (outer === undefined) return fields;
         this.level = outer;
       }
@@ -84,7 +85,7 @@ class MessageScan {
         this.lengthDelimited(number, field?.wireType === type ? field : undefined);
         return;
       case 3:
-        this.enter({ schema: undefined, end: this.level.end, group: number });
+        this.enter(undefined, this.level.end, number);
         return;
       case 4:
         this.leaveGroup(number);
@@ -102,7 +103,7 @@ class MessageScan {
     this.skip(length, number);
     if (field?.max !== undefined) this.count(field.max);
     if (field?.message === undefined) return;
-    this.enter({ schema: field.message, end: this.at, group: 0 });
+    this.enter(field.message, this.at, 0);
     this.at -= length;
   }
 
@@ -113,14 +114,14 @@ class MessageScan {
     this.counts.set(max, count);
   }
 
-  private enter(level: Level): void {
-    if (this.outer.length === DEPTH_MAX) throw malformedMessage(`messages are nested more than ${DEPTH_MAX} deep`);
-    this.outer.push(this.level);
-    this.level = level;
+  private enter(schema: MessageSchema | undefined, end: number, group: number): void {
+    const outer = this.level;
+    if (outer.depth === DEPTH_MAX) throw malformedMessage(`messages are nested more than ${DEPTH_MAX} deep`);
+    this.level = { schema, end, group, depth: outer.depth + 1, outer };
   }
 
   private leaveGroup(number: number): void {
-    const outer = this.level.group === number ? this.outer.pop() : undefined;
+    const outer = this.level.group === number ? this.level.outer : undefined;
     if (outer === undefined) throw malformedMessage(`unmatched end-group tag in field ${number}`);
     this.level = outer;
   }
