@@ -1,4 +1,6 @@
-const NOTHING = (): void => undefined;
+type Input = () => void;
+
+const NOTHING: Input = () => undefined;
 
 interface Handlers {
   /** Executes the work that results from an input. */
@@ -12,7 +14,7 @@ interface Handlers {
  * input that is posted during a turn runs right after it.
  */
 export class Inbox {
-  private readonly waiting: (() => void)[] = [];
+  private readonly waiting: Input[] = [];
   private handlers: Handlers | undefined;
   private isBusy = false;
 
@@ -35,13 +37,15 @@ export class Inbox {
    * Runs the input `take`, followed by a turn. Without `take`, only runs a turn. Returns false if the inbox is closed,
    * in which case the caller must fail any request that depends on the input.
    */
-  post(take: () => void = NOTHING): boolean {
+  post(take = NOTHING): boolean {
     if (this.handlers === undefined) return false;
-    this.waiting.push(take);
-    if (this.isBusy) return true;
+    if (this.isBusy) {
+      this.waiting.push(take);
+      return true;
+    }
     this.isBusy = true;
     try {
-      for (let next = this.waiting.shift(); next !== undefined; next = this.waiting.shift()) {
+      for (let next: Input | undefined = take; next !== undefined; next = this.waiting.shift()) {
         next();
         this.handlers?.turn();
       }

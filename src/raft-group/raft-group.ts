@@ -28,10 +28,17 @@ import type { GroupTime } from './time/group-time.js';
 /** A node needs leaders for group 0 and the stream `default` to become ready, so their campaigns never queue. */
 const LAST_URGENT_GROUP = 1;
 
+const NO_RECORDS: readonly LogRecord[] = [];
+
 /** Hooks for code that runs on top of a Raft group. They are called often and within turns, so they must be fast. */
 export interface GroupListener {
   /** Called at the end of each turn, when any state may have changed. */
   turned?(): void;
+  /**
+   * Called after {@link turned} if the commit index, the applied state, the start of the log, the role, the term or
+   * the leader has changed, and while the leader lacks disk space. Most turns change none of these.
+   */
+  changed?(): void;
   /** Called on the leader after the nodes' clocks were compared. */
   clocksCompared?(): void;
   /** Called before a leadership transfer, which waits for the returned promise. It must resolve soon. */
@@ -57,6 +64,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   /** Returns the erased data that reads must hide. A stream replaces this function before the Raft group starts. */
   redaction: () => CurrentRedaction = () => undefined;
   private readonly parts: GroupParts<C, M>;
+  private readonly core: RaftCore;
   private readonly proposer: Proposer<C, M>;
   private readonly snapshots: SnapshotTransfers;
   private readonly compactor: LogCompactor;
@@ -66,10 +74,13 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   private readonly listeners: GroupListener[] = [];
   private readonly unreachable = new Set<ActorId>();
   /** The records of the append message being processed. */
-  private received: readonly LogRecord[] = [];
+  private received = NO_RECORDS;
   /** A learner's acknowledgements, which wait until the turn has applied what it can. */
   private readonly learnerResults: { readonly to: ActorId; readonly message: AppendResult }[] = [];
   private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
+  /** The sum of the indexes that {@link GroupListener.changed} reports. Each of them only grows. */
+  private seenProgress = -1;
+  private wasShortOfSpace = false;
   private stopped = false;
   private diverged: Divergence | undefined;
 
@@ -79,6 +90,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.id = group;
     this.self = self;
     this.parts = parts;
+    this.core = core;
     this.time = time;
     this.state = state;
     this.members = new Members(parts);
@@ -483,28 +495,37 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   // Turn processing
 
-  private get core(): RaftCore {
-    return this.parts.core;
-  }
-
   /** Executes all work that results from an input. */
   private turn(): void {
-    this.processOutput();
+    if (this.core.hasOutput) this.processOutput();
+    this.received = NO_RECORDS;
     this.proposer.flush();
     this.replicator.sendAll();
     if (this.core.hasOutput) this.processOutput();
     this.replicator.persist();
     this.handleCommit();
     if (this.learnerResults.length > 0) this.sendLearnerResults();
-    this.handleRoleChange();
+    const hasNewRole = this.handleRoleChange();
     if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
-    for (const { command, resolve, reject } of this.proposer.takeForwardable())
-      this.forward(command).then(resolve, reject);
+    if (this.proposer.canForward)
+      for (const { command, resolve, reject } of this.proposer.takeHeld()) this.forward(command).then(resolve, reject);
     this.compactor.cut();
     this.members.onTurn();
     this.replicator.planCommitNotices(this.proposer.isBusy);
-    for (const listener of this.listeners) listener.turned?.();
+    this.notifyListeners(hasNewRole);
     this.deadline.set(this.core.nextDeadlineMs);
+  }
+
+  private notifyListeners(hasNewRole: boolean): void {
+    const progress = this.core.commitIndex + this.state.appliedIndex + this.parts.log.begin.index;
+    const isShortOfSpace = this.core.diskShortage('events') !== undefined;
+    const hasChanged = hasNewRole || progress !== this.seenProgress || isShortOfSpace || this.wasShortOfSpace;
+    this.seenProgress = progress;
+    this.wasShortOfSpace = isShortOfSpace;
+    for (const listener of this.listeners) {
+      listener.turned?.();
+      if (hasChanged) listener.changed?.();
+    }
   }
 
   private processOutput(): void {
@@ -512,13 +533,12 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     const output = core.takeOutput();
     this.snapshots.processOutput(output);
     if (output.acceptedFrom !== undefined) this.replicator.accept(this.received, output.acceptedFrom);
-    this.received = [];
     for (const entry of output.ownEntries) this.replicator.sealOwn(entry);
     for (const { to, message } of output.messages) {
       // A new learner's own log does not list it until it has received all earlier records.
       if (message.type === 'append-result' && message.accepted && !core.mayCampaign)
         this.learnerResults.push({ to, message });
-      else transport.send(to, this.id, message, []);
+      else transport.send(to, this.id, message, NO_RECORDS);
     }
     for (let campaign = 0; campaign < output.campaigns; campaign++) observer.campaigned();
     for (const { requestId, index } of output.reads) this.parts.readIndexes.settled(requestId, index);
@@ -550,16 +570,18 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.parts.committed.advance(commitIndex);
   }
 
-  private handleRoleChange(): void {
+  /** Returns whether the role, the term or the leader has changed. */
+  private handleRoleChange(): boolean {
     const { role, term, leader } = this.core;
     const seen = this.seenRole;
-    if (role === seen.role && term === seen.term && leader === seen.leader) return;
+    if (role === seen.role && term === seen.term && leader === seen.leader) return false;
     this.seenRole = { role, term, leader };
     const isOver = seen.role === 'leader' && (role !== 'leader' || term !== seen.term);
     this.proposer.roleChanged(isOver ? seen.term : undefined);
     if (leader !== undefined) this.parts.readIndexes.leaderChanged();
     this.parts.roles.wake();
     this.parts.observer.roleChanged(role, term, leader);
+    return true;
   }
 }
 

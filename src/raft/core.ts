@@ -38,6 +38,8 @@ import type { TermStart } from './term-index.js';
 import { startTransfer } from './transfer.js';
 import { withdrawFor } from './withdrawal.js';
 
+const NOBODY: readonly ActorId[] = [];
+
 /**
  * The Raft algorithm for one group, as a pure state machine with no clock, entropy source, disk or network. A driver
  * feeds it events and executes its output (Ongaro, "Consensus: Bridging Theory and Practice", 2014).
@@ -129,9 +131,8 @@ export class RaftCore {
   }
 
   /** The servers that this one replicates to. Empty if it is not the leader. */
-  get followers(): ActorId[] {
-    const { leading } = this;
-    return leading === undefined ? [] : [...leading.progress.keys()];
+  get followers(): Iterable<ActorId> {
+    return this.leading?.progress.keys() ?? NOBODY;
   }
 
   get diskPressure(): DiskPressure {

@@ -88,10 +88,11 @@ function trackMembers(server: ServerState, role: LeaderRole): void {
 
 /** Stops replicating to removed members. They get the log until their removal commits, so that they learn of it. */
 function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
-  const former = [...role.progress.keys()].filter((actor) => !isMember(server.configuration, actor));
-  if (former.length === 0) return;
-  sendFinalCommitNotices(server, role);
-  for (const actor of former) role.progress.delete(actor);
+  for (const actor of role.progress.keys()) {
+    if (isMember(server.configuration, actor)) continue;
+    sendFinalCommitNotices(server, role);
+    role.progress.delete(actor);
+  }
 }
 
 /** The reason why a membership change cannot start now. */
@@ -141,7 +142,7 @@ export function advanceMembershipChange(server: ServerState, role: LeaderRole): 
   forgetFormerMembers(server, role);
   if (!isVoter(configuration, server.self)) {
     stepDownAfterRemoval(server, role);
-  } else {
+  } else if (configuration.learners.length > 0) {
     const ready = configuration.learners.filter((actor) => isReadyToVote(server, role.progress.get(actor)));
     if (ready.length === 0) return;
     const changes = ready.map((actor) => ({ actor, to: 'voter' }) as const);

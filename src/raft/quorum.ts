@@ -30,19 +30,26 @@ export function voteOutcome(configuration: Configuration, granted: ReadonlyMap<A
 
 /** Whether the servers that satisfy `present` form a quorum. */
 export function isQuorum(configuration: Configuration, present: (actor: ActorId) => boolean): boolean {
-  const half = (voters: readonly ActorId[]): boolean => voters.filter(present).length >= majorityOf(voters.length);
-  return half(configuration.voters) && (configuration.outgoing.length === 0 || half(configuration.outgoing));
+  const { voters, outgoing } = configuration;
+  return isMajority(voters, present) && (outgoing.length === 0 || isMajority(outgoing, present));
+}
+
+function isMajority(voters: readonly ActorId[], present: (actor: ActorId) => boolean): boolean {
+  let count = 0;
+  for (const voter of voters) if (present(voter)) count++;
+  return count >= majorityOf(voters.length);
 }
 
 function majorityIndex(voters: readonly ActorId[], matchOf: (actor: ActorId) => LogIndex): LogIndex {
   const matches = voters.map(matchOf);
+  const majority = majorityOf(voters.length);
   let highest = logIndex(0);
   // This runs on every acknowledgement, and for a few voters counting is cheaper than sorting.
   for (const candidate of matches) {
     if (candidate <= highest) continue;
     let holders = 0;
     for (const match of matches) if (match >= candidate) holders++;
-    if (holders >= majorityOf(voters.length)) highest = candidate;
+    if (holders >= majority) highest = candidate;
   }
   return highest;
 }

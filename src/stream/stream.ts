@@ -173,13 +173,13 @@ export class Stream {
     this.listen([purger, index, matcher, scheduler, this.recurring, retention, consumers, webhooks, subscribers]);
   }
 
-  /** Notifies the stream's parts, in this order, after each turn of the Raft group and when it stops. */
+  /** Notifies the stream's parts, in this order, after a turn that changed the Raft group, and when it stops. */
   private listen(parts: readonly { onTurn(): void; stop?(): void }[]): void {
     const { group, clock, streamObserver } = this.options;
     const logTime = new LogTimeCorrector(this.options);
     let { firstCounter } = this.state.begin;
     group.listen({
-      turned: () => {
+      changed: () => {
         const { appliedIndex, begin } = this.state;
         this.positions.record(arrivalMs(clock), appliedIndex);
         for (const part of parts) part.onTurn();

@@ -36,7 +36,8 @@ export class AppliedState<M extends StateMachine> {
   private readonly options: AppliedStateOptions<M>;
   /** The total size of the records applied since startup. */
   appliedBytes = 0;
-  private current: M;
+  /** Installing a snapshot replaces the object. */
+  machine: M;
   private readonly waiters: IndexWaiters;
   private settledIndex: LogIndex;
   /** Set while the next records are read from disk, or wait for the next time slice. */
@@ -52,20 +53,16 @@ export class AppliedState<M extends StateMachine> {
 
   constructor(options: AppliedStateOptions<M>) {
     this.options = options;
-    this.current = options.kind.decode(options.stored.recovered.state);
-    const { appliedIndex } = this.current;
+    this.machine = options.kind.decode(options.stored.recovered.state);
+    const { appliedIndex } = this.machine;
     this.waiters = new IndexWaiters(appliedIndex);
     this.settledIndex = appliedIndex;
     this.checkpointIndex = appliedIndex;
     this.storedCheckpointIndex = appliedIndex;
   }
 
-  get machine(): M {
-    return this.current;
-  }
-
   get appliedIndex(): LogIndex {
-    return this.current.appliedIndex;
+    return this.machine.appliedIndex;
   }
 
   /** The index of the last durable checkpoint. The log can be compacted up to it. */
@@ -112,7 +109,7 @@ export class AppliedState<M extends StateMachine> {
 
   /** Installs the state of a snapshot that has replaced the log. */
   replaceWith(machine: M): void {
-    this.current = machine;
+    this.machine = machine;
     this.encoding = undefined;
     this.checkpointIndex = machine.appliedIndex;
     this.storedCheckpointIndex = machine.appliedIndex;
@@ -150,11 +147,11 @@ export class AppliedState<M extends StateMachine> {
   private encodeCheckpoint(): void {
     // Finish the previous checkpoint first, because checkpoints must be stored in log order.
     while (this.encoding !== undefined) this.encodeStep(this.encoding);
-    const { current, appliedIndex } = this;
+    const { machine, appliedIndex } = this;
     this.checkpointIndex = appliedIndex;
-    const steps = current.encodeInSteps?.();
+    const steps = machine.encodeInSteps?.();
     if (steps === undefined) {
-      void this.store({ index: appliedIndex, state: current.encode() });
+      void this.store({ index: appliedIndex, state: machine.encode() });
       return;
     }
     this.encoding = { index: appliedIndex, steps };
@@ -195,15 +192,15 @@ export class AppliedState<M extends StateMachine> {
   /** Never rejects. */
   private async applyStored(from: LogIndex): Promise<void> {
     const { log, inbox } = this.options;
-    const { current } = this;
+    const { machine } = this;
     this.isWaiting = true;
     try {
       const records = await log.read(from, this.nextStop(), LIMITS.readChunkBytes);
-      this.resume(current, records);
+      this.resume(machine, records);
     } catch (error) {
       inbox.post(() => {
         this.isWaiting = false;
-        if (current === this.current) throw error;
+        if (machine === this.machine) throw error;
       });
     }
   }
@@ -212,23 +209,23 @@ export class AppliedState<M extends StateMachine> {
     this.options.inbox.post(() => {
       this.isWaiting = false;
       // Skip the records if a snapshot has replaced the state meanwhile.
-      if (machine === this.current) this.apply(records);
+      if (machine === this.machine) this.apply(records);
     });
   }
 
   private apply(records: readonly LogRecord[]): void {
-    const { appliedIndex, current } = this;
+    const { appliedIndex, machine } = this;
     const { clock } = this.options;
     for (const record of records) {
       const isTimed = this.mayPause && this.settledIndex - record.index >= ROUTINE_BACKLOG;
       if (isTimed && this.usedMs >= SLICE_MS) {
         this.usedMs = 0;
         this.isWaiting = true;
-        clock.soon(() => this.resume(current, records.slice(records.indexOf(record))));
+        clock.soon(() => this.resume(machine, records.slice(records.indexOf(record))));
         return;
       }
       const startMs = isTimed ? clock.nowMs() : 0;
-      current.apply(record, sha256Hex);
+      machine.apply(record, sha256Hex);
       this.appliedBytes += plainSizeOf(record);
       if (isTimed) this.usedMs += clock.nowMs() - startMs;
     }

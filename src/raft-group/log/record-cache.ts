@@ -126,10 +126,11 @@ export class RecordCache {
   findFirstIndex(holds: (record: LogRecord) => boolean): LogIndex | undefined {
     let low: number = this.firstIndex;
     let high: number = this.lastIndex;
-    while (low <= high) {
-      const middle = Math.floor((low + high) / 2);
-      if (holds(present(this.get(logIndex(middle)), 'gap in the record cache'))) high = middle - 1;
-      else low = middle + 1;
+    // Most searches are for a recent record, so the probes move back from the end in growing steps.
+    for (let step = 1; low <= high; step *= 4) {
+      const probe = Math.max(high + 1 - step, Math.floor((low + high) / 2));
+      if (holds(present(this.get(logIndex(probe)), 'gap in the record cache'))) high = probe - 1;
+      else low = probe + 1;
     }
     return low > this.lastIndex ? undefined : logIndex(low);
   }

@@ -64,8 +64,12 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
   applied(index: LogIndex): boolean {
     if (index !== this.appliedIndex) this.admission.applied(index);
     this.appliedIndex = index;
-    if (!this.deferred.some((each) => each.index <= index)) return false;
+    return this.hasDeferred && this.requeue(index);
+  }
+
+  private requeue(index: LogIndex): boolean {
     const ready = this.deferred.filter((each) => each.index <= index);
+    if (ready.length === 0) return false;
     this.deferred = this.deferred.filter((each) => each.index > index);
     // Requeue them at the front, because they arrived earlier.
     for (const proposal of [...ready.map((each) => each.proposal), ...this.waiting.drain()]) this.push(proposal);

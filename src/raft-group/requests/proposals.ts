@@ -73,11 +73,11 @@ export class PendingProposals<C extends Command> {
     termAt: (index: LogIndex) => Term | undefined,
     onCommitted: (proposal: Proposal<C>) => void,
   ): boolean {
-    const decided = this.entries.filter(({ index }) => index <= commitIndex);
-    if (decided.length === 0) return true;
-    this.entries = this.entries.filter(({ index }) => index > commitIndex);
+    const { entries } = this;
+    this.entries = entries.filter(({ index }) => index > commitIndex);
     let areAllCommitted = true;
-    for (const entry of decided) {
+    for (const entry of entries) {
+      if (entry.index > commitIndex) continue;
       const term = termAt(entry.index);
       if (term === entry.term) commit(entry, onCommitted);
       // A snapshot now covers this index, so the outcome cannot be determined.

@@ -171,17 +171,14 @@ export class Proposer<C extends Command, M extends StateMachine> {
   private append(index: LogIndex, proposals: readonly Proposal<C>[], stamp: TimeStamp | undefined): void {
     const { core, log, kind: machine } = this.parts;
     const commands = proposals.map(({ command }) => command);
-    const [{ kind, appendedMs = stamp?.appendedMs }] = commands as [C];
-    const { firstCounter } = log.seal(
-      {
-        kind,
-        term: core.term,
-        eventCount: commands.reduce((sum, { eventCount }) => sum + eventCount, 0),
-        payloadBytes: commands.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0),
-        ...(appendedMs === undefined ? {} : { appendedMs }),
-      },
-      (payload, { nextCounter }) =>
-        machine.write(payload, commands, { firstCounter: nextCounter, timestampMs: stamp?.timestampMs ?? 0 }),
+    const { kind, appendedMs = stamp?.appendedMs } = commands[0] as C;
+    const header = { kind, term: core.term, eventCount: 0, payloadBytes: 0, appendedMs };
+    for (const { eventCount, payloadBytes } of commands) {
+      header.eventCount += eventCount;
+      header.payloadBytes += payloadBytes;
+    }
+    const { firstCounter } = log.seal(header, (payload, { nextCounter }) =>
+      machine.write(payload, commands, { firstCounter: nextCounter, timestampMs: stamp?.timestampMs ?? 0 }),
     );
     this.isBusy = proposals.length >= BUSY_COMMANDS;
     this.pending.add({ index, term: core.term, firstCounter, proposals });
@@ -193,6 +190,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   committed(index: LogIndex): void {
+    if (this.pending.isEmpty) return;
     const { core, clock, observer } = this.parts;
     const nowMs = clock.nowMs();
     const areAllCommitted = this.pending.settle(
@@ -228,11 +226,14 @@ export class Proposer<C extends Command, M extends StateMachine> {
     return this.propose(command);
   }
 
-  /** Removes and returns the held commands once there is a leader to forward them to. */
-  takeForwardable(): readonly Proposal<C>[] {
+  /** Whether commands are held for the next leader, and there is one to forward them to. */
+  get canForward(): boolean {
     const { core, clock } = this.parts;
-    if (!this.awaitsSuccessor || core.role === 'leader') return [];
-    if (core.leader === undefined || core.isLeaderOverdue(clock.nowMs())) return [];
+    if (!this.awaitsSuccessor || core.role === 'leader') return false;
+    return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs());
+  }
+
+  takeHeld(): readonly Proposal<C>[] {
     this.endWait();
     return this.queue.drain();
   }

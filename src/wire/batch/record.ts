@@ -119,7 +119,7 @@ export interface UnsealedRecord {
    * The time of the append or later, which advances log time. If omitted, log time is unchanged. A `log-time` record
    * resets log time to this value.
    */
-  readonly appendedMs?: number;
+  readonly appendedMs?: number | undefined;
   /** The counter to which an `ancestry` record skips. Ignored for other kinds. */
   readonly firstCounter?: Counter;
 }
