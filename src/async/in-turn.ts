@@ -4,11 +4,7 @@ type Step<Item> = (item: Item) => boolean | Promise<boolean>;
  * Like `items.every(step)`, but waits for each step before the next one starts. It returns a promise only if a step
  * does, because most steps finish at once and an `await` would cost more than they do.
  */
-export function everyInTurn<Item>(
-  items: readonly Item[],
-  step: Step<Item>,
-  from = 0,
-): boolean | Promise<boolean> {
+export function everyInTurn<Item>(items: readonly Item[], step: Step<Item>, from = 0): boolean | Promise<boolean> {
   for (let at = from; at < items.length; at++) {
     const result = step(items[at] as Item);
     if (result === false) return false;

@@ -374,8 +374,8 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   persist(requests: readonly PersistRequest[]): Promise<void> {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     if (this.closed) return Promise.reject(closedStorage());
-    const unknown = requests.find(({ group }) => !this.stores.has(group) || this.removing.has(group));
-    if (unknown !== undefined) return Promise.reject(notStored(unknown.group));
+    for (const { group } of requests)
+      if (!this.stores.has(group) || this.removing.has(group)) return Promise.reject(notStored(group));
     return this.writer.persist(requests);
   }
 

@@ -1,3 +1,4 @@
+import { Wakeup } from '../../async/index.js';
 import type { Evictable, HandlePool } from './handle-pool.js';
 
 export interface HandleOptions<Resource> {
@@ -14,8 +15,10 @@ export class PooledHandle<Resource> implements Evictable {
   private readonly options: HandleOptions<Resource>;
   private users = 0;
   private opened: Promise<Resource> | undefined;
+  /** The value of `opened`, once it has resolved. */
+  private ready: { readonly resource: Resource } | undefined;
   private closing: Promise<void> = Promise.resolve();
-  private readonly waitingForIdle: (() => void)[] = [];
+  private readonly idle = new Wakeup();
 
   constructor(options: HandleOptions<Resource>) {
     this.options = options;
@@ -33,10 +36,11 @@ export class PooledHandle<Resource> implements Evictable {
     this.users++;
     try {
       this.opened ??= this.open();
-      return await action(await this.opened);
+      this.ready ??= { resource: await this.opened };
+      return await action(this.ready.resource);
     } finally {
       this.users--;
-      if (this.users === 0) for (const resolve of this.waitingForIdle.splice(0)) resolve();
+      if (this.users === 0) this.idle.wake();
       this.touch();
     }
   }
@@ -52,12 +56,13 @@ export class PooledHandle<Resource> implements Evictable {
 
   /** Waits for current users. A later use opens the resource again. */
   async close(isIdle = false): Promise<void> {
-    while (this.users > 0) await new Promise<void>((resolve) => this.waitingForIdle.push(resolve));
+    while (this.users > 0) await this.idle.wait();
     const { opened } = this;
     const { pool, close } = this.options;
     pool?.forget(this);
     if (opened !== undefined) {
       this.opened = undefined;
+      this.ready = undefined;
       this.closing = opened.then((resource) => close(resource, isIdle)).finally(() => pool?.release());
     }
     await this.closing;

@@ -11,7 +11,7 @@ import type { Marker } from './log-recovery.js';
 import { MarkerFile } from './marker-file.js';
 import type { SegmentedLog } from './segmented-log.js';
 import type { Tombstone } from './tombstones.js';
-import type { GroupWrite } from './write-queue.js';
+import { emptyWrite, type GroupWrite } from './write-queue.js';
 
 type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 
@@ -146,7 +146,13 @@ export class GroupStore implements StreamLog {
    * 6. Write the new start of the log to the marker, and then delete the earlier segments.
    */
   write(write: GroupWrite): Promise<void> {
-    return this.unlessCorrupt(() => this.withFiles(() => this.writeInOrder(write)));
+    const run = (): Promise<void> => this.files.use(() => this.writeInOrder(write));
+    return this.unlessCorrupt(this.corruptFiles.size === 0 ? run : () => this.restoreFiles().then(run));
+  }
+
+  /** Whether {@link roll} has anything to do. */
+  get needsRoll(): boolean {
+    return this.corruption !== undefined || this.log.needsRoll;
   }
 
   /** Starts the next segment if the open one is full or corrupt. */
@@ -200,28 +206,25 @@ export class GroupStore implements StreamLog {
     }
   }
 
-  private async withFiles(write: () => Promise<void>): Promise<void> {
-    if (this.corruptFiles.size > 0) await this.restoreFiles();
-    await this.files.use(() =>
-      write().catch((error: unknown) => {
-        this.isIntact = false;
-        throw error;
-      }),
-    );
-  }
-
   private async writeInOrder(write: GroupWrite): Promise<void> {
     const { snapshot, truncateAfter, records, hardState, cutThrough, checkpoints } = write;
-    const truncated =
-      truncateAfter !== undefined && truncateAfter < this.log.tail.index
-        ? await this.lowerMarker(truncateAfter)
-        : undefined;
-    if (hardState !== undefined) await this.hardState.write(hardState);
-    for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
-    if (snapshot !== undefined) await this.replaceLog(snapshot);
-    if (truncated !== undefined || records.length > 0 || this.hasUnflushedRecords)
-      await this.writeLog(truncated, records);
-    if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
+    try {
+      const truncates = truncateAfter !== undefined && truncateAfter < this.log.tail.index;
+      const truncated = truncates ? await this.lowerMarker(truncateAfter) : undefined;
+      if (hardState !== undefined) await this.hardState.write(hardState);
+      for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
+      if (snapshot !== undefined) await this.replaceLog(snapshot);
+      if (truncates || records.length > 0 || this.hasUnflushedRecords) {
+        this.requireTermKnown(records);
+        await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
+        this.hasUnflushedRecords = false;
+        this.marker.update(this.markerAt(this.log.tail));
+      }
+      if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
+    } catch (error) {
+      this.isIntact = false;
+      throw error;
+    }
   }
 
   /** Whether the write only appends records. */
@@ -245,22 +248,13 @@ export class GroupStore implements StreamLog {
 
   /** Writes the journaled records to the segment, so that the log no longer depends on the journal. */
   async flush(): Promise<void> {
-    if (this.hasUnflushedRecords) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
-  }
-
-  private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
-    this.requireTermKnown(records);
-    await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
-    this.hasUnflushedRecords = false;
-    this.marker.update(this.markerAt(this.log.tail));
+    if (this.hasUnflushedRecords) await this.write(emptyWrite());
   }
 
   private requireTermKnown(records: readonly LogRecord[]): void {
     const last = records.at(-1);
-    assert(
-      last === undefined || last.term <= this.hardState.current.term,
-      `record ${last?.index} has a later term than the hard state`,
-    );
+    if (last !== undefined && last.term > this.hardState.current.term)
+      assert(false, `record ${last.index} has a later term than the hard state`);
   }
 
   private async replaceLog(checkpoint: Checkpoint): Promise<void> {

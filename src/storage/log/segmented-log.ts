@@ -106,8 +106,8 @@ export class SegmentedLog {
   }
 
   /** Resolves when the records are durable. */
-  async append(records: readonly LogRecord[]): Promise<void> {
-    await this.writeTo(this.segments.newest, this.tail, records);
+  append(records: readonly LogRecord[]): Promise<void> {
+    return this.writeTo(this.segments.newest, this.tail, records);
   }
 
   /** The database that the next append writes to. */
@@ -128,10 +128,8 @@ export class SegmentedLog {
   requireFollowing(after: LogTail, records: readonly LogRecord[]): void {
     let tail = after;
     for (const record of records) {
-      assert(
-        follows(tail, record),
-        `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`,
-      );
+      if (!follows(tail, record))
+        assert(false, `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`);
       tail = tailAfter(record);
     }
   }
@@ -211,13 +209,23 @@ export class SegmentedLog {
     await this.checkpoints.keepFirst();
   }
 
+  /** Whether {@link rollIfFull} must prepare or start the next segment. */
+  get needsRoll(): boolean {
+    const { bytes, awaitsSeal } = this.segments.newest;
+    return awaitsSeal || bytes >= (this.prepared === undefined ? this.segmentBytes / 2 : this.segmentBytes);
+  }
+
+  private get segmentBytes(): number {
+    return staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
+  }
+
   /**
    * Seals a full segment and starts the next one. Runs after a write has been acknowledged, so its callers do not wait.
    */
   async rollIfFull(): Promise<void> {
     const { bytes, awaitsSeal, before, tail } = this.segments.newest;
     const isEarly = awaitsSeal && tail.index > before.index;
-    const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
+    const { segmentBytes } = this;
     if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
     if (bytes < segmentBytes && !isEarly) return;
     const prepared = await present(this.prepared, 'the next segment was not prepared');

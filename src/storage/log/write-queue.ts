@@ -34,10 +34,9 @@ export class WriteQueue extends BoundedQueue<PendingWrite> {
 }
 
 export function bytesOf(requests: readonly Pick<PersistRequest, 'records'>[]): number {
-  return requests.reduce(
-    (sum, { records }) => records.reduce((bytes, record) => bytes + record.bytes.byteLength, sum),
-    0,
-  );
+  let total = 0;
+  for (const { records } of requests) for (const { bytes } of records) total += bytes.byteLength;
+  return total;
 }
 
 /** All changes that one write makes to one Raft group. */
@@ -70,7 +69,7 @@ export function mergeByGroup(calls: readonly Pick<PendingWrite, 'requests'>[]): 
   return merged;
 }
 
-function emptyWrite(): GroupWrite {
+export function emptyWrite(): GroupWrite {
   return {
     snapshot: undefined,
     truncateAfter: undefined,

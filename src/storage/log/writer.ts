@@ -23,7 +23,7 @@ export class Writer {
   private isFinishing = false;
   private writing: Promise<void> | undefined;
   /** Raft groups to remove once the current write has finished. */
-  private readonly leaving = new Map<GroupId, () => void>();
+  private readonly leaving: [group: GroupId, left: () => void][] = [];
   private failure: FlotillaError | undefined;
 
   constructor(options: WriterOptions) {
@@ -48,7 +48,7 @@ export class Writer {
   /** Removes a Raft group from the writer. Resolves when no more writes to it will happen. */
   dismiss(group: GroupId): Promise<void> {
     return new Promise((resolve) => {
-      this.leaving.set(group, resolve);
+      this.leaving.push([group, resolve]);
       this.begin();
     });
   }
@@ -85,7 +85,7 @@ export class Writer {
 
   private get hasWork(): boolean {
     const { journal, reopening } = this;
-    if (this.queue.length > 0 || this.leaving.size > 0 || reopening.hasOpened) return true;
+    if (this.queue.length > 0 || this.leaving.length > 0 || reopening.hasOpened) return true;
     if (this.failure !== undefined) return false;
     return this.isFinishing ? reopening.length > 0 || journal.isDraining : journal.canContinueDrain;
   }
@@ -100,8 +100,7 @@ export class Writer {
       // Wait, so that other Raft groups that append in this event loop iteration share the fsync.
       if (this.journal.areManyBusy) await new Promise<void>((resolve) => this.options.clock.soon(resolve));
       const queued = this.queue.takeGroup();
-      const leaving = [...this.leaving];
-      this.leaving.clear();
+      const leaving = this.leaving.splice(0);
       // These must follow all earlier writes, so they wait for closed databases.
       const isBarrier = this.isFinishing || leaving.length > 0 || queued.some(({ requests }) => requests.length !== 1);
       const calls = isBarrier ? [...this.reopening.take('all'), ...queued] : this.writable(queued);
@@ -159,7 +158,7 @@ export class Writer {
     // A marker's background fsync may have failed during this write.
     if (this.failure !== undefined) return;
     for (const call of calls) this.settle(call);
-    for (const { store } of writes) await store.roll();
+    for (const { store } of writes) if (store.needsRoll) await store.roll();
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
     // A flush that fails for lack of space would make all later writes to that database fail.

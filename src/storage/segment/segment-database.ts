@@ -136,7 +136,8 @@ export class SegmentDatabase implements Buffering {
     // A flush starts a new write-ahead log, whose file name is durable only when the flush ends.
     if (this.flushing !== undefined) await this.flushing;
     await this.use((database) => database.write(entries, deleteFrom, deleteTo));
-    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength + BUFFERED_ENTRY_BYTES, 0);
+    let bytes = entries.length * BUFFERED_ENTRY_BYTES;
+    for (const entry of entries) bytes += entry.bytes.byteLength;
     if (this.handle.isOpen) this.settings.openDatabases.writeBuffers.wrote(this, bytes);
   }
 

@@ -157,7 +157,7 @@ export class Segment {
     const last = contents.tail.index;
     const overwritten = after.index + records.length;
     assert(this.held.length === 0 || after.index === last, 'buffered records must be written before truncation');
-    await this.database.write([...this.held, ...records], overwritten + 1, last);
+    await this.database.write(this.held.length === 0 ? records : [...this.held, ...records], overwritten + 1, last);
     this.held = [];
     if (after.index < last) contents.truncate(after);
     for (const record of records) contents.add(record);
