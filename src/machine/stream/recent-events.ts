@@ -137,11 +137,15 @@ interface SoughtNames {
  * Splits a filter into exact names and paths to look up. The root of a subtree is treated as an exact name, because as
  * a prefix it would select the parent path, and with it all its siblings.
  */
-function soughtNamesOf(filter: NamespaceFilter): SoughtNames {
-  const prefixes = filter.names === undefined ? filter.prefixes : [];
-  const names = filter.names ?? prefixes.filter((each) => each.endsWith(NAME_END)).map((each) => each.slice(0, -1));
-  const paths = prefixes.filter((each) => !each.endsWith(NAME_END)).map(indexedPathOf);
-  return { names, marks: names.map(markOf), paths };
+function soughtNamesOf({ names, prefixes }: NamespaceFilter): SoughtNames {
+  if (names !== undefined) return { names, marks: names.map(markOf), paths: [] };
+  const roots: string[] = [];
+  const paths: string[] = [];
+  for (const prefix of prefixes) {
+    if (prefix.endsWith(NAME_END)) roots.push(prefix.slice(0, -1));
+    else paths.push(indexedPathOf(prefix));
+  }
+  return { names: roots, marks: roots.map(markOf), paths };
 }
 
 /** Whether {@link RecentEvents} can rule out a violation with a few lookups per part, however many events it holds. */
@@ -349,8 +353,9 @@ class Part {
   }
 
   mayHold({ marks, paths }: SoughtNames, afterCounter: number): boolean {
-    if (marks.some((mark) => this.isMarked(mark))) return true;
-    return paths.some((path) => (this.lastBelow(path)?.counter ?? 0) > afterCounter);
+    for (const mark of marks) if (this.isMarked(mark)) return true;
+    for (const path of paths) if ((this.lastBelow(path)?.counter ?? 0) > afterCounter) return true;
+    return false;
   }
 
   get allNames(): Iterable<string> {

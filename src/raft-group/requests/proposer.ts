@@ -65,21 +65,21 @@ export class Proposer<C extends Command, M extends StateMachine> {
    * or UPGRADE_NEEDED if it was definitely not proposed, with OUTCOME_UNKNOWN if that is uncertain, or with the state
    * machine's error.
    */
-  async propose(command: C): Promise<Proposed> {
+  propose(command: C): Promise<Proposed> {
     const refusal = this.rejectionOf(command);
-    if (refusal !== undefined) throw refusal;
-    const { payloadBytes } = command;
-    this.openCommands++;
-    this.openBytes += payloadBytes;
-    try {
-      return await new Promise((resolve, reject) => {
-        this.queue.push({ command, isConfirmed: false, arrivedMs: this.parts.clock.nowMs(), resolve, reject });
-        this.flushTask.schedule();
-      });
-    } finally {
+    if (refusal !== undefined) return Promise.reject(refusal);
+    const proposed = new Promise<Proposed>((resolve, reject) => {
+      this.queue.push({ command, isConfirmed: false, arrivedMs: this.parts.clock.nowMs(), resolve, reject });
+      this.flushTask.schedule();
+    });
+    const release = (): void => {
       this.openCommands--;
-      this.openBytes -= payloadBytes;
-    }
+      this.openBytes -= command.payloadBytes;
+    };
+    this.openCommands++;
+    this.openBytes += command.payloadBytes;
+    proposed.then(release, release);
+    return proposed;
   }
 
   private rejectionOf(command: C): FlotillaError | undefined {

@@ -322,7 +322,7 @@ export class AppendAdmission {
   ): Promise<Receipt> {
     const place = await proposal;
     const deadLetters = stream.state.validation?.deadLetters ? await stream.deadLettersOf(place) : [];
-    this.metrics.deadLetters.inc(deadLetters.length);
+    if (deadLetters.length > 0) this.metrics.deadLetters.inc(deadLetters.length);
     this.metrics.eventsIn.inc(count);
     this.metrics.bytesIn.inc(body.byteLength);
     this.metrics.batchesIn.inc();

@@ -35,18 +35,17 @@ export class AppendWindow {
   }
 
   /** Counts a batch against the window until it completes, and adjusts the limit based on its latency. */
-  async track<Result>(stream: unknown, bodyBytes: number, proposal: Promise<Result>): Promise<Result> {
+  track<Result>(stream: unknown, bodyBytes: number, proposal: Promise<Result>): Promise<Result> {
     const bytes = bodyBytes + BATCH_OVERHEAD_BYTES;
     this.count(stream, bytes);
     const backlogBytes = this.used;
     const startMs = this.nowMs();
-    try {
-      const result = await proposal;
+    const release = (): void => this.count(stream, -bytes);
+    proposal.then(() => {
       this.adjust(bytes, backlogBytes, this.nowMs() - startMs);
-      return result;
-    } finally {
-      this.count(stream, -bytes);
-    }
+      release();
+    }, release);
+    return proposal;
   }
 
   private adjust(bytes: number, backlogBytes: number, tookMs: number): void {

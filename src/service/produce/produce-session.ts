@@ -1,3 +1,4 @@
+import { Wakeup } from '../../async/index.js';
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
 import { plainLengthOf } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
@@ -40,8 +41,8 @@ export class ProduceSession {
   private openBatches = 0;
   private openBytes = 0;
   private readonly busyNotices = new BusyNoticeTimer(() => this.repeatLeader());
-  /** Callbacks to run when the next batch completes. */
-  private readonly waiting: (() => void)[] = [];
+  /** Woken whenever a batch completes. */
+  private readonly settled = new Wakeup();
   private refusal: FlotillaError | undefined;
   /**
    * Set when a relayed session on another node has rejected a batch. The remote session ends this local one once it
@@ -92,7 +93,7 @@ export class ProduceSession {
   }
 
   private async allSettled(): Promise<void> {
-    while (this.openBatches > 0) await this.settled();
+    while (this.openBatches > 0) await this.settled.wait();
   }
 
   private onBatch(numbered: NumberedBatch): Promise<void> | undefined {
@@ -111,7 +112,7 @@ export class ProduceSession {
     } catch (error) {
       return this.refused(numbered, error);
     }
-    return this.isFull() ? this.settled() : undefined;
+    return this.isFull() ? this.settled.wait() : undefined;
   }
 
   /** Switches to the route. Returns false if batches are still in flight on a different one. */
@@ -175,10 +176,12 @@ export class ProduceSession {
 
   private async respond(stream: Stream, requestId: string, { body, receipt }: PendingAppend): Promise<void> {
     this.openBatches++;
-    this.openBytes += plainLengthOf(body.body);
+    const bytes = plainLengthOf(body.body);
+    this.openBytes += bytes;
     this.busyNotices.begin();
     try {
-      await this.send({ kind: 'receipt', requestId, receipt: await receipt });
+      const sending = this.send({ kind: 'receipt', requestId, receipt: await receipt });
+      if (sending !== undefined) await sending;
     } catch (error) {
       // Refund all but one event to the rate limit, because a 0.2.0 client combines many calls into one batch and
       // resends them in smaller batches.
@@ -186,7 +189,7 @@ export class ProduceSession {
         this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
     } finally {
-      this.hasSettled(plainLengthOf(body.body));
+      this.hasSettled(bytes);
     }
   }
 
@@ -194,17 +197,12 @@ export class ProduceSession {
     this.openBatches--;
     this.openBytes -= bytes;
     this.busyNotices.answered(this.openBatches);
-    while (this.waiting.length > 0) this.waiting.shift()?.();
+    this.settled.wake();
     this.endBehindRefusal();
   }
 
   private isFull(): boolean {
     return this.openBatches >= LIMITS.produceStreamInFlight || this.openBytes >= LIMITS.produceStreamInFlightBytes;
-  }
-
-  /** Resolves when the next batch completes. */
-  private settled(): Promise<void> {
-    return new Promise((resolve) => this.waiting.push(resolve));
   }
 
   private fail(requestId: string, error: unknown): Promise<void> | undefined {
@@ -280,17 +278,16 @@ export class ProduceSession {
   }
 
   /** Ignores a disconnected producer, whose call has already ended. */
-  private async send(answer: ProduceAnswer): Promise<void> {
-    const { caller, onBatchFailed } = this.options;
+  private send(answer: ProduceAnswer): Promise<void> | undefined {
+    const { caller, call, onBatchFailed } = this.options;
     if (answer.kind === 'failure' && caller.via === undefined) onBatchFailed?.(caller, answer.failure);
-    if (this.ending.signal.aborted) return;
-    try {
-      await this.options.call.answer(answer);
-    } catch (error) {
-      if (!isCancelled(error)) throw error;
-      this.ending.abort();
-    }
+    return this.ending.signal.aborted ? undefined : call.answer(answer)?.catch(this.onSendFailed);
   }
+
+  private readonly onSendFailed = (error: unknown): void => {
+    if (!isCancelled(error)) throw error;
+    this.ending.abort();
+  };
 }
 
 function routeTo({ group }: Stream): string {

@@ -243,11 +243,13 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   if (reader.count !== count)
     throw invalidArgument(`packed.count: it is ${count}, but the body has ${reader.count} events`);
   const { namespaces, data, types, contentTypes, parents, metadata, tags, schedules } = reader.columns;
-  yield* checkTexts(namespaces, count, 'namespaces');
+  if (namespaces.index !== undefined) yield* checkTexts(namespaces, count, 'namespaces');
   yield* checkNamespaces(reader);
   checkData(reader, limits);
-  if (types !== undefined) yield* checkOptionalTexts(types, count, 'types');
-  if (contentTypes !== undefined) yield* checkOptionalTexts(contentTypes, count, 'content types');
+  if (types?.index !== undefined) yield* checkTexts(types, count, 'types');
+  else checkSoleText(types, 'types');
+  if (contentTypes?.index !== undefined) yield* checkTexts(contentTypes, count, 'content types');
+  else checkSoleText(contentTypes, 'content types');
   if (parents !== undefined) checkParents(reader);
   if (schedules !== undefined) yield* checkSchedules(reader);
   if (tags !== undefined) yield* checkingTags(tags, count);
@@ -284,10 +286,9 @@ function checkData(reader: BodyReader, limits: EventLimits): void {
 
 /** Checks that a dictionary is canonical: no duplicates, no unused entries, and in order of first appearance. */
 function* checkTexts({ distinct, index }: TextColumn, count: number, what: string): Work<void> {
-  if (index === undefined) return;
   let seen = 0;
   for (let position = 0; position < count; position++) {
-    const text = index[position] ?? 0;
+    const text = index?.[position] ?? 0;
     if (text > seen) throw malformed(`${what} are not in the order of their first appearance`);
     if (text === seen) seen++;
   }
@@ -300,10 +301,8 @@ function* checkTexts({ distinct, index }: TextColumn, count: number, what: strin
   if (met.size !== distinct.length) throw malformed(`${what} have the same text twice`);
 }
 
-function* checkOptionalTexts(column: TextColumn, count: number, what: string): Work<void> {
-  if (column.distinct.length === 1 && column.distinct[0] === '')
-    throw malformed(`the column of ${what} is present but empty`);
-  yield* checkTexts(column, count, what);
+function checkSoleText(column: TextColumn | undefined, what: string): void {
+  if (column?.distinct[0] === '') throw malformed(`the column of ${what} is present but empty`);
 }
 
 function checkParents(reader: BodyReader): void {
@@ -338,12 +337,11 @@ function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): W
 /** Checks attribute sizes on the columns. Only an invalid event is decoded, to build the error message. */
 function* checkEachAttributes(reader: BodyReader): Work<void> {
   const { types, contentTypes, metadata } = reader.columns;
-  const typeBytes = yield* sizesOf(types);
-  const contentTypeBytes = yield* sizesOf(contentTypes);
+  const typeBytes = new Array<number>(types?.distinct.length ?? 0);
+  const contentTypeBytes = new Array<number>(contentTypes?.distinct.length ?? 0);
   for (let position = 0; position < reader.count; position++) {
     if (endsStep(position)) yield;
-    let bytes = typeBytes[types?.index?.[position] ?? 0] ?? 0;
-    bytes += contentTypeBytes[contentTypes?.index?.[position] ?? 0] ?? 0;
+    let bytes = sizeAt(types, position, typeBytes) + sizeAt(contentTypes, position, contentTypeBytes);
     const pairs = metadata?.[position];
     if (pairs !== undefined) for (const text of pairs) bytes += attributeSize(text);
     if (bytes <= LIMITS.attributeBytes) continue;
@@ -363,8 +361,10 @@ function attributeSize(text: string): number {
   return (text.includes('\0') ? undefined : utf8Length(text)) ?? Number.POSITIVE_INFINITY;
 }
 
-function* sizesOf(column: TextColumn | undefined): Work<number[]> {
-  const sizes: number[] = [];
-  for (const text of column?.distinct ?? ['']) if (endsStep(sizes.push(attributeSize(text)))) yield;
-  return sizes;
+/** The size of an event's text in a column. `sizes` holds those of the distinct texts that have been measured. */
+function sizeAt(column: TextColumn | undefined, position: number, sizes: number[]): number {
+  if (column === undefined) return 0;
+  const at = column.index?.[position] ?? 0;
+  sizes[at] ??= attributeSize(column.distinct[at] ?? '');
+  return sizes[at];
 }

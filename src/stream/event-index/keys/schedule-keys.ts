@@ -1,6 +1,12 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { firstWhere, LIMITS, logIndex } from '../../../base/index.js';
-import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../../event/index.js';
+import {
+  SCHEDULE_FLAG,
+  type ScheduleKey,
+  type StoredBatch,
+  scheduledIn,
+  schedulePartsIn,
+} from '../../../event/index.js';
 import { decodeErasure, decodeScheduleUpdate } from '../../../machine/stream/index.js';
 import type { LogRecord } from '../../../wire/index.js';
 import type { CommittedLog } from '../../base/ports.js';
@@ -43,13 +49,21 @@ function readNumber(key: string, offset: number): number {
 }
 
 /** The index keys that a record adds to the schedule. */
-export function* scheduleKeysOf({ kind, payload }: LogRecord): Generator<string, void, void> {
-  for (const key of kind === 'erasure' ? decodeErasure(payload).cancelled : []) {
+export function scheduleKeysOf({ kind, payload }: LogRecord): Iterable<string> {
+  if (kind === 'erasure') return cancelledKeysIn(payload);
+  const parts = kind === 'events' ? schedulePartsIn(payload) : [];
+  return parts.length === 0 ? [] : keysOfParts(parts);
+}
+
+function* cancelledKeysIn(erasure: Uint8Array): Generator<string, void, void> {
+  for (const key of decodeErasure(erasure).cancelled) {
     yield encode('dueTime', key, TOMBSTONE);
     yield encode('scheduledId', key, TOMBSTONE);
   }
-  if (kind !== 'events') return;
-  for (const part of schedulePartsIn(payload)) {
+}
+
+function* keysOfParts(parts: readonly StoredBatch[]): Generator<string, void, void> {
+  for (const part of parts) {
     const mark = part.header.flags === SCHEDULE_FLAG ? TOMBSTONE : SCHEDULED;
     for (const key of mark === TOMBSTONE ? decodeScheduleUpdate(part.body).keys : scheduledIn(part)) {
       yield encode('dueTime', key, mark);
