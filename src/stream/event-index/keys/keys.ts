@@ -45,13 +45,8 @@ export function keyOf(text: string): string {
   return NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
 }
 
-/** A load converts the same key for each of its postings. */
-let lastAsciiKey = '';
-
 export function textOf(key: string): string {
-  if (key !== lastAsciiKey && NOT_ASCII.test(key)) return Buffer.from(key, 'latin1').toString();
-  lastAsciiKey = key;
-  return key;
+  return NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
 }
 
 /**

@@ -156,7 +156,11 @@ export function idsOf({ count, first, last, firstActor, lastActor, bytes, start,
 
 /** Decodes the posting at `position`. The next posting starts at its `end`. */
 export function readPosting(key: string, bytes: Buffer, position: number): Posting {
-  const source = new ByteSource(bytes, position);
+  return nextPosting(key, bytes, new ByteSource(bytes, position));
+}
+
+/** Decodes the next posting of a source of `bytes`. */
+export function nextPosting(key: string, bytes: Buffer, source: ByteSource): Posting {
   const index = source.varint();
   const count = source.varint();
   const size = source.varint();
@@ -171,6 +175,7 @@ export function readPosting(key: string, bytes: Buffer, position: number): Posti
   posting.start = source.position;
   posting.end = posting.start + (size - form) / 4;
   if (form === FORMS.rows) readRowBounds(source, count, posting);
+  source.position = posting.end;
   return posting;
 }
 

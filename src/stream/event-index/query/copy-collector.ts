@@ -1,12 +1,12 @@
 import { andThen } from '../../../async/index.js';
 import type { ActorId, Counter, CounterSet } from '../../../base/index.js';
 import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import type { EventRow } from '../../../wire/index.js';
+import { type EventRow, splitRows } from '../../../wire/index.js';
 import { isKindKey } from '../keys/component-keys.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { isLinkKey, isNamespaceKey, linkKey, passIn, textOf } from '../keys/keys.js';
 import { FORMS, firstPosting, type IndexPart, idsOf, type KeyCursor, type Posting } from '../keys/posting.js';
-import { pageAt, rowOf, rowsIn } from '../tree/point-lookup.js';
+import { pageAt, rowOf } from '../tree/point-lookup.js';
 
 export interface CopyTerms {
   readonly namespaces: NamespaceFilter;
@@ -32,6 +32,9 @@ export class CopyCollector {
   private readonly parts: readonly IndexPart[];
   private readonly terms: CopyTerms;
   private readonly hidden: CounterSet | undefined;
+  /** The last key with copies, and their namespace if it is the key. */
+  private key = '';
+  private namespace = '';
   private current: { readonly part: IndexPart; readonly pages: KeyCursor; readonly names: KeyCursor } | undefined;
 
   constructor(parts: readonly IndexPart[], terms: CopyTerms, hidden: CounterSet | undefined) {
@@ -42,16 +45,26 @@ export class CopyCollector {
 
   /** Tests the names behind ids and component keys. Returns false if a copy is missing, or the copies are too large. */
   readonly add = (posting: Posting): boolean | Promise<boolean> => {
-    const { key, form, count } = posting;
+    const { key, form, count, bytes, start, end } = posting;
     if (form === FORMS.log) return false;
     if (form !== FORMS.rows) return count === 1 ? this.addById(posting, posting.first) : this.addByIds(posting);
-    return count === 1 && isNamespaceKey(key) ? this.keep(soleRowIn(posting), key) : this.addRows(posting);
+    if (key !== this.key) this.enter(key);
+    if (count > 1 || this.namespace === '') return this.addRows(posting);
+    // The bounds of the posting already describe its only row.
+    const counter = posting.first as Counter;
+    const actor = posting.firstActor as ActorId;
+    return this.keep({ counter, actor, namespace: this.namespace, bytes, start, end }, key);
   };
+
+  private enter(key: string): void {
+    this.key = key;
+    this.namespace = isNamespaceKey(key) ? textOf(key) : '';
+  }
 
   private addRows(posting: Posting): boolean {
     const { key } = posting;
     const hasOtherNames = isKindKey(key);
-    for (const row of rowsIn(posting)) {
+    for (const row of splitRows(posting, this.namespace)) {
       if (hasOtherNames && !this.terms.namespaces.matches(row.namespace)) continue;
       if (!this.keep(row, key)) return false;
     }
@@ -101,9 +114,4 @@ export class CopyCollector {
     }
     return undefined;
   }
-}
-
-/** The bounds of a posting with one copy under its namespace already describe that row. */
-function soleRowIn({ key, first, firstActor, bytes, start, end }: Posting): EventRow {
-  return { counter: first as Counter, actor: firstActor as ActorId, namespace: textOf(key), bytes, start, end };
 }

@@ -66,8 +66,8 @@ export interface SortedEntries {
   logIndexOf(entry: number): number;
 }
 
-/** The first row at or after a key and log index, or `rows` if there is none. */
-export function lowerBound(sorted: SortedEntries, key: string, index: number): number {
+/** The first row at or after a key and log index, or `rows` if there is none. A correct `guess` needs two probes. */
+export function lowerBound(sorted: SortedEntries, key: string, index: number, guess = -1): number {
   const { bytes } = sorted;
   let low = 0;
   let high = sorted.rows;
@@ -75,7 +75,8 @@ export function lowerBound(sorted: SortedEntries, key: string, index: number): n
   let lowShared = 0;
   let highShared = 0;
   while (low < high) {
-    const middle = (low + high) >>> 1;
+    const near = Math.min(guess, high - 1);
+    const middle = near >= low && near >= guess - 1 ? near : (low + high) >>> 1;
     const entry = sorted.startOf(middle);
     const order = compareKeyAt(bytes, entry, key, Math.min(lowShared, highShared));
     const shared = order === 0 ? key.length : Math.abs(order) - 1;

@@ -120,7 +120,8 @@ export class IndexTree {
 
   /** Oldest first. */
   get parts(): IndexPart[] {
-    return this.frozen === undefined ? [...this.runs, this.active] : [...this.runs, this.frozen, this.active];
+    const runs: readonly IndexPart[] = this.runs;
+    return runs.concat(this.frozen === undefined ? [this.active] : [this.frozen, this.active]);
   }
 
   /** The last record that the index covers. */

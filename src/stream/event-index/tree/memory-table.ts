@@ -21,7 +21,16 @@ import { addSingleEvent } from '../keys/single-event-keys.js';
 import { addSnapshotKey } from '../keys/snapshot-keys.js';
 import { TagNames } from '../keys/tag-names.js';
 import { addBackReference } from './back-references.js';
-import { compareKeyAt, insertEntry, keyAt, keyEnd, lowerBound, mergeEntries, sortEntries } from './entries.js';
+import {
+  compareKeyAt,
+  insertEntry,
+  keyAt,
+  keyEnd,
+  lowerBound,
+  mergeEntries,
+  type SortedEntries,
+  sortEntries,
+} from './entries.js';
 import { writingEntries } from './flush.js';
 import type { TableContent } from './folder.js';
 import type { RunWriter } from './run-writer.js';
@@ -33,6 +42,33 @@ const GROUP_RATIO = 32;
 const RECENT_ENTRIES = 256;
 const RESERVED_SHARE = 1.125;
 const POSTINGS_AT_ONCE = 1024;
+
+/** Sorted entries of a table. */
+class EntryList implements SortedEntries {
+  readonly bytes: Buffer;
+  readonly rows: number;
+  readonly logIndexOf: SortedEntries['logIndexOf'];
+  /** Where the last search or visit ended. The next one usually starts there. */
+  guess = -1;
+  private readonly starts: ArrayLike<number>;
+
+  constructor(bytes: Buffer, starts: ArrayLike<number>, logIndexOf: EntryList['logIndexOf']) {
+    this.bytes = bytes;
+    this.rows = starts.length;
+    this.starts = starts;
+    this.logIndexOf = logIndexOf;
+  }
+
+  startOf(row: number): number {
+    return this.starts[row] ?? 0;
+  }
+
+  /** Returns the first row at or after a key and log index. */
+  moveTo(key: string, index: number): number {
+    this.guess = lowerBound(this, key, index, this.guess);
+    return this.guess;
+  }
+}
 
 /**
  * The newest part of an index, held in memory like an LSM tree's memtable. A record is covered once `tail` has reached
@@ -60,7 +96,9 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   private groupedCount = 0;
   /** The next entries after the groups, in the same order. A query that follows a small append inserts them here. */
   private readonly recent: number[] = [];
-  private lists: readonly ArrayLike<number>[] = [this.recent];
+  /** The groups and the recent entries, as of `listedCount` entries. */
+  private lists: readonly EntryList[] = [];
+  private listedCount = 0;
   /** The entries and the postings as of the last sort. */
   private bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
@@ -171,9 +209,9 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
 
   seek(key: string): string | undefined {
     let least: string | undefined;
-    for (const group of this.sorted) {
-      const at = this.lowerBound(group, key, 0);
-      const entry = at < group.length ? group[at] : undefined;
+    for (const list of this.sorted) {
+      const at = list.moveTo(key, 0);
+      const entry = at < list.rows ? list.startOf(at) : undefined;
       if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
         least = keyAt(this.bytes, entry);
     }
@@ -181,14 +219,15 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   }
 
   visit(key: string, { from, to }: Span, backwards: boolean, visitor: PostingVisitor): void {
-    for (const group of backwards ? this.sorted.toReversed() : this.sorted) {
-      let at = backwards ? this.lowerBound(group, key, to + 1) - 1 : this.lowerBound(group, key, from);
-      for (; at >= 0 && at < group.length; at += backwards ? -1 : 1) {
-        const entry = group[at] ?? 0;
+    for (const list of backwards ? this.sorted.toReversed() : this.sorted) {
+      let at = backwards ? list.moveTo(key, to + 1) - 1 : list.moveTo(key, from);
+      for (; at >= 0 && at < list.rows; at += backwards ? -1 : 1) {
+        const entry = list.startOf(at);
         if (compareKeyAt(this.bytes, entry, key) !== 0) break;
         const posting = readPosting(key, this.postingBytes, this.postingStart(entry));
         if (posting.index < from || posting.index > to || !visitor(posting)) return;
       }
+      list.guess = at;
     }
   }
 
@@ -205,24 +244,20 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     return this.bytes.readUInt32LE(keyEnd(this.bytes, entry));
   }
 
-  /** The position of the first entry at or after a key and log index. */
-  private lowerBound(group: ArrayLike<number>, key: string, index: number): number {
-    const startOf = (row: number): number => group[row] ?? 0;
-    return lowerBound({ bytes: this.bytes, rows: group.length, startOf, logIndexOf: this.logIndexOf }, key, index);
-  }
-
   private readonly logIndexOf = (entry: number): number =>
     new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
 
   /** All entries in consecutive sorted lists, oldest first. */
-  private get sorted(): readonly ArrayLike<number>[] {
+  private get sorted(): readonly EntryList[] {
     const { offsets, recent, groupedCount } = this;
-    if (groupedCount + recent.length === offsets.length) return this.lists;
+    if (this.listedCount === offsets.length) return this.lists;
     if (offsets.length - groupedCount > RECENT_ENTRIES) this.sort(GROUP_RATIO);
     else {
       this.refreshViews();
       for (const entry of offsets.slice(groupedCount + recent.length)) insertEntry(this.bytes, recent, entry);
     }
+    this.listedCount = offsets.length;
+    this.lists = [...this.groups, recent].map((starts) => new EntryList(this.bytes, starts, this.logIndexOf));
     return this.lists;
   }
 
@@ -239,7 +274,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     }
     groups.push(group);
     this.groupedCount = offsets.length;
-    this.lists = [...groups, recent];
+    this.listedCount = -1;
     return group;
   }
 

@@ -1,10 +1,11 @@
+import { ByteSource } from '../../../base/index.js';
 import {
   firstPosting,
   type KeyCursor,
   type KeySummary,
+  nextPosting,
   type Posting,
   type PostingVisitor,
-  readPosting,
   type Span,
 } from '../keys/posting.js';
 import { Block, type Row } from './block.js';
@@ -90,10 +91,10 @@ export class RunCursor implements KeyCursor {
 
   /** Returns false if the span or the visitor ends within the row. */
   private visitRow(key: string, { start, end }: Row, span: Span, visitor: PostingVisitor): boolean {
-    for (let position = start; position < end; ) {
-      const posting = readPosting(key, this.leaf.bytes, position);
+    const { bytes } = this.leaf;
+    for (const source = new ByteSource(bytes, start); source.position < end; ) {
+      const posting = nextPosting(key, bytes, source);
       if (posting.index > span.to || (posting.index >= span.from && !visitor(posting))) return false;
-      position = posting.end;
     }
     return true;
   }
@@ -109,7 +110,7 @@ export class RunCursor implements KeyCursor {
 
   /** Moves to the first row at or after a key and log index, or to a leaf's end if that row has a greater key. */
   private moveTo(key: string, index: number): Promise<void> | undefined {
-    this.at = lowerBound(this.leaf, key, index);
+    this.at = lowerBound(this.leaf, key, index, this.at);
     return this.isInLeaf(key) ? undefined : this.descend(key, index);
   }
 
