@@ -110,7 +110,7 @@ export class OutboundStreams {
     if (this.queuedBytes > 0 && this.queuedBytes + bytes > this.options.queueBytes) return false;
     this.queuedBytes += bytes;
     if (this.frameBytes + bytes > LIMITS.appendMessageBytes || this.frame.length >= FRAME_MESSAGES) this.sendFrame();
-    if (this.frame.length === 0) nextTick(() => this.sendUnlessWriting());
+    if (this.frame.length === 0) nextTick(this.sendUnlessWriting);
     this.frame.push(request);
     this.frameBytes += bytes;
     return true;
@@ -199,9 +199,9 @@ export class OutboundStreams {
    * Sending one message costs as much as sending a hundred in one frame, and grpc-js writes only once per event loop
    * iteration. A busy node produces far more, so all messages queued during a write share the next frame.
    */
-  private sendUnlessWriting(): void {
+  private readonly sendUnlessWriting = (): void => {
     if (this.unwritten === 0) this.sendFrame();
-  }
+  };
 
   private sendFrame(): void {
     if (this.frame.length === 0) return;

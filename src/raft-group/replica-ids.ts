@@ -67,8 +67,7 @@ export class ReplicaIds implements PeerTransport {
   configuredNode(actor: ActorId): ReplicaInstance | undefined {
     const { all } = this.options.core.configurations;
     for (let at = all.length - 1; at >= 0; at--) {
-      const entry = all[at]?.configuration.members?.find((member) => member.actor === actor);
-      if (entry !== undefined) return entry;
+      for (const member of all[at]?.configuration.members ?? []) if (member.actor === actor) return member;
     }
     return undefined;
   }

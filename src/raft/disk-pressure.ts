@@ -97,7 +97,12 @@ export function diskShortage(server: ServerState, need: SpaceNeed): Exclude<Even
   let isAnyFull = false;
   for (const progress of role.progress.values()) isAnyFull ||= progress.diskPressure === 'full';
   if (!isAnyFull && diskPressure === 'ok') return undefined;
-  // A refused record would block all later entries, including those that free space.
+  return hasQuorumWithSpace(server, role, isAnyFull) ? undefined : 'majority';
+}
+
+/** A refused record would block all later entries, including those that free space. */
+function hasQuorumWithSpace(server: ServerState, role: LeaderRole, isAnyFull: boolean): boolean {
+  const { diskPressure } = server;
   const takes = (actor: ActorId): boolean => {
     const progress = role.progress.get(actor);
     if (progress === undefined) return actor === server.self;
@@ -105,7 +110,7 @@ export function diskShortage(server: ServerState, need: SpaceNeed): Exclude<Even
     if (progress.diskPressure === 'full' || (diskPressure !== 'ok' && progress.confirmedRound === 0)) return false;
     return !isAnyFull || (progress.linkOpen && (isQuiesced(server) || isResponsive(server, role, actor)));
   };
-  return isQuorum(server.configuration, takes) ? undefined : 'majority';
+  return isQuorum(server.configuration, takes);
 }
 
 /** Returns undefined if disk pressure does not prevent proposing a record. */

@@ -29,15 +29,17 @@ export function confirmReads(server: ServerState, role: LeaderRole): void {
   );
   if (round > role.confirmed.round)
     role.confirmed = { round, by: server.votingFollowers(({ confirmedRound }) => confirmedRound >= round) };
-  const waiting: WaitingRead[] = [];
+  // Reads queue in the order of their rounds, and all get their index at once.
+  let confirmed = 0;
   for (const read of role.reads) {
-    if (read.index === undefined || read.round > round) waiting.push(read);
-    else respond(server, role, read, read.index);
+    if (read.index === undefined || read.round > round) break;
+    respond(server, role, read, read.index);
+    confirmed++;
   }
-  role.reads = waiting;
+  role.reads.splice(0, confirmed);
   if (round < role.round) return;
   role.readRound = undefined;
-  if (waiting.some((read) => read.round > round)) startReadRound(server, role);
+  if ((role.reads.at(-1)?.round ?? 0) > round) startReadRound(server, role);
 }
 
 /** Sends the current round to the followers that have not been asked yet. */

@@ -53,7 +53,9 @@ export class TermIndex {
   termAt(index: LogIndex): Term | undefined {
     if (index < this.beginIndex || index > this.last) return undefined;
     // Search from the end, because nearly all lookups are for recent terms.
-    return this.starts.findLast((start) => start.index <= index)?.term;
+    let at = this.starts.length - 1;
+    while (at > 0 && (this.starts[at]?.index ?? 0) > index) at--;
+    return this.starts[at]?.term;
   }
 
   /** Whether the log has an entry with this index and term, including the entry just before its start. */

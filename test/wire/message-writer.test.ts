@@ -15,7 +15,7 @@ const near = (...values: number[]): fc.Arbitrary<number> =>
 const { message } = fc.letrec<{ field: Field; message: Field[] }>((tie) => ({
   field: fc.oneof(
     { maxDepth: 4 },
-    near(8, 128, 2048, 16_384).map((length) => NOISE.subarray(length, 2 * length)),
+    near(8, 128, 8192, 16_384).map((length) => NOISE.subarray(length, 2 * length)),
     near(8, 2 ** 31, 2 ** 32, 2 ** 52),
     fc.string({ unit: 'grapheme' }),
     tie('message'),

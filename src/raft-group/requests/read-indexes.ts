@@ -97,7 +97,7 @@ export class ReadIndexes {
 
   private startNextRequest(): void {
     if (this.next.length === 0) return;
-    this.inFlight = this.inFlight.concat(this.next);
+    this.inFlight = this.inFlight.length === 0 ? this.next : this.inFlight.concat(this.next);
     this.next = [];
     this.sendRequest();
   }

@@ -110,19 +110,22 @@ export class Outbox {
   };
 
   private writeMessage(): void {
-    const frames: proto.SessionFrame[] = [];
+    let frames: proto.SessionFrame[] = [];
     const shares: { readonly queue: FrameQueue; readonly bytes: number }[] = [];
     let total = 0;
-    const hasRoomFor = ({ payload }: proto.SessionFrame): boolean =>
-      total === 0 || (frames.length < LIMITS.sessionFrames && total + payload.byteLength <= LIMITS.sessionPartBytes);
     for (let queue = this.ready[0]; queue !== undefined; queue = this.ready[0]) {
       const before = total;
-      for (let frame = queue.frames[0]; frame !== undefined && hasRoomFor(frame); frame = queue.frames[0]) {
-        queue.frames.shift();
-        frames.push(frame);
-        total += weightOf(frame.payload);
+      let count = 0;
+      for (const { payload } of queue.frames) {
+        const isFull = frames.length + count >= LIMITS.sessionFrames;
+        if (total > 0 && (isFull || total + payload.byteLength > LIMITS.sessionPartBytes)) break;
+        total += weightOf(payload);
+        count++;
       }
-      if (total === before) break;
+      if (count === 0) break;
+      const taken = queue.frames.splice(0, count);
+      if (frames.length === 0) frames = taken;
+      else frames.push(...taken);
       shares.push({ queue, bytes: total - before });
       this.ready.shift();
       if (queue.frames.length > 0) this.ready.push(queue);

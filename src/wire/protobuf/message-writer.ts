@@ -1,7 +1,7 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 
 /** Shorter byte fields are cheaper to copy than to track. */
-const DEFERRED_BYTES = 2048;
+const DEFERRED_BYTES = 8192;
 const UINT32_BYTES_MAX = 5;
 
 export type Allocate = (bytes: number) => Uint8Array<ArrayBuffer>;
