@@ -57,11 +57,14 @@ export function changesAgain(schema: StandardSchema, input: unknown, output: unk
 function isTakenFrom(output: unknown, input: unknown): boolean {
   if (output === input) return true;
   if (output instanceof Date) return typeof input === 'string' && output.getTime() === Date.parse(input);
-  if (Array.isArray(output) && Array.isArray(input))
-    return output.length === input.length && output.every((each, at) => isTakenFrom(each, input[at]));
+  if (Array.isArray(output) && Array.isArray(input)) return areTakenFrom(output, input);
   if (!isPlain(output) || !isPlain(input)) return false;
   for (const key in output) if (!isTakenFrom(output[key], input[key])) return false;
   return true;
+}
+
+function areTakenFrom(outputs: readonly unknown[], inputs: readonly unknown[]): boolean {
+  return outputs.length === inputs.length && outputs.every((each, at) => isTakenFrom(each, inputs[at]));
 }
 
 function hasInstance(value: unknown): boolean {

@@ -260,40 +260,61 @@ function skipRow(source: ByteSource): void {
 }
 
 /** Decodes a row. The event's data is a view of it. */
-export function eventOfRow({ bytes, start, namespace }: EventRow): Event {
+export function eventOfRow({ counter, actor, namespace, bytes, start }: EventRow): Event {
   const source = new ByteSource(bytes, start);
-  return readRow(bytes, source, source.varint(), namespace);
-}
-
-function readRow(bytes: Buffer, source: ByteSource, counter: number, namespace: string): Event {
-  const id = readId(source, counter);
+  source.skipVarint();
+  source.skipVarint();
   const timestampMs = source.varint();
-  const length = source.varint();
-  const end = source.position + length;
-  const flags = length === 0 ? 0 : source.varint();
-  const parentId = flags & PARENT ? readId(source, source.varint()) : undefined;
-  const type = flags & TYPE ? readText(bytes, source) : undefined;
-  const contentType = flags & CONTENT_TYPE ? readText(bytes, source) : flags & IS_JSON ? JSON_TYPE : undefined;
-  const metadata = flags & METADATA ? new Map<string, string>() : undefined;
-  for (let pairs = metadata ? source.varint() : 0; pairs > 0; pairs--)
-    metadata?.set(readText(bytes, source), readText(bytes, source));
-  const deliverAt = flags & DELIVER_AT ? source.varint() : undefined;
-  const tags = flags & TAGS ? ([] as string[]) : undefined;
-  for (let left = tags ? source.varint() : 0; left > 0; left--) tags?.push(readText(bytes, source));
-  const occurredAt = flags & OCCURRED_AT ? source.varint() + EARLIEST_OCCURRENCE_MS : undefined;
-  // A later release may add attributes.
-  source.skip(Math.max(0, end - source.position));
+  const { parentId, type, contentType, metadata, deliverAt, tags, occurredAt } = readAttributes(bytes, source);
+  const id = { counter, actor };
   const data = source.prefixed();
   const event: Event = withTags({ id, parentId, namespace, timestampMs, data, type, contentType, metadata }, tags);
   withOccurrence(event, occurredAt);
   return deliverAt === undefined ? event : Object.assign(event, { deliverAt });
 }
 
-function readId(source: ByteSource, counter: number): EventId {
-  return { counter: counter as Counter, actor: source.varint() as ActorId };
+type Attribute = 'parentId' | 'type' | 'contentType' | 'metadata' | 'deliverAt' | 'tags' | 'occurredAt';
+export type RowAttributes = { readonly [Name in Attribute]: Event[Name] };
+
+/** Reads the attributes of a row, starting at their length. */
+export function readAttributes(bytes: Buffer, source: ByteSource): RowAttributes {
+  const length = source.varint();
+  const end = source.position + length;
+  const flags = length === 0 ? 0 : source.varint();
+  const found = {
+    parentId: flags & PARENT ? readId(source) : undefined,
+    type: flags & TYPE ? readText(bytes, source) : undefined,
+    contentType: flags & CONTENT_TYPE ? readText(bytes, source) : flags & IS_JSON ? JSON_TYPE : undefined,
+    metadata: flags & METADATA ? readMetadata(bytes, source) : undefined,
+    deliverAt: flags & DELIVER_AT ? source.varint() : undefined,
+    tags: flags & TAGS ? readTags(bytes, source) : undefined,
+    occurredAt: flags & OCCURRED_AT ? source.varint() + EARLIEST_OCCURRENCE_MS : undefined,
+  };
+  // A later release may add attributes.
+  source.skip(Math.max(0, end - source.position));
+  return found;
+}
+
+function readMetadata(bytes: Buffer, source: ByteSource): Map<string, string> {
+  const metadata = new Map<string, string>();
+  for (let pairs = source.varint(); pairs > 0; pairs--) metadata.set(readText(bytes, source), readText(bytes, source));
+  return metadata;
+}
+
+function readTags(bytes: Buffer, source: ByteSource): string[] {
+  const count = source.varint();
+  // The first push would reserve room for 17 tags.
+  if (count === 1) return [readText(bytes, source)];
+  const tags: string[] = [];
+  while (tags.length < count) tags.push(readText(bytes, source));
+  return tags;
+}
+
+function readId(source: ByteSource): EventId {
+  return { counter: source.varint() as Counter, actor: source.varint() as ActorId };
 }
 
 export function readText(bytes: Buffer, source: ByteSource): string {
   const start = source.skip(source.varint());
-  return bytes.toString('utf8', start, source.position);
+  return bytes.toString(undefined, start, source.position);
 }

@@ -1,12 +1,13 @@
 import { type ActorId, ByteSource, type Counter, FlotillaError, present } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import { type EventRow, eventOfRow, NAMESPACE, readText } from './event-rows.js';
+import { type EventRow, eventOfRow, NAMESPACE, type RowAttributes, readAttributes, readText } from './event-rows.js';
 
 interface LocatedRow extends EventRow {
   readonly timestampMs: number;
   /** The data ends with the row. */
   readonly dataStart: number;
-  decoded: Event | undefined;
+  readonly attributesStart: number;
+  attributes: RowAttributes | undefined;
 }
 
 /** Reads the events of `EventRows.bytes` lazily, by zero-based position. Throws DATA_LOSS if they are malformed. */
@@ -26,10 +27,22 @@ export class RowReader {
         }
         const actor = source.varint() as ActorId;
         const timestampMs = source.varint();
+        const attributesStart = source.position;
         source.skip(source.varint());
         const dataStart = source.skip(source.varint());
         const end = source.position;
-        this.rows.push({ counter, actor, namespace, bytes, start, end, timestampMs, dataStart, decoded: undefined });
+        this.rows.push({
+          counter,
+          actor,
+          namespace,
+          bytes,
+          start,
+          end,
+          timestampMs,
+          dataStart,
+          attributesStart,
+          attributes: undefined,
+        });
       }
     } catch (cause) {
       throw malformedRow(this.rows.length, cause);
@@ -46,45 +59,59 @@ export class RowReader {
   }
 
   dataOf(position: number): Uint8Array {
-    return this.eventAt(position).data;
+    const { bytes, dataStart, end } = this.rowAt(position);
+    return new Uint8Array(bytes.buffer, bytes.byteOffset + dataStart, end - dataStart);
   }
 
   parentOf(position: number): Event['parentId'] {
-    return this.eventAt(position).parentId;
+    return this.attributesAt(position).parentId;
   }
 
   typeOf(position: number): Event['type'] {
-    return this.eventAt(position).type;
+    return this.attributesAt(position).type;
   }
 
   contentTypeOf(position: number): Event['contentType'] {
-    return this.eventAt(position).contentType;
+    return this.attributesAt(position).contentType;
   }
 
   metadataOf(position: number): Event['metadata'] {
-    return this.eventAt(position).metadata;
+    return this.attributesAt(position).metadata;
   }
 
   tagsOf(position: number): Event['tags'] {
-    return this.eventAt(position).tags;
+    return this.attributesAt(position).tags;
   }
 
   occurredAtOf(position: number): number | undefined {
-    return this.eventAt(position).occurredAt;
+    return this.attributesAt(position).occurredAt;
   }
 
   deliverAtOf(position: number): Event['deliverAt'] {
-    return this.eventAt(position).deliverAt;
+    return this.attributesAt(position).deliverAt;
   }
 
   eventAt(position: number): Event {
     const row = this.rowAt(position);
     try {
-      row.decoded ??= eventOfRow(row);
+      return eventOfRow(row);
     } catch (cause) {
       throw malformedRow(position, cause);
     }
-    return row.decoded;
+  }
+
+  private attributesAt(position: number): RowAttributes {
+    return this.rows[position]?.attributes ?? this.decodeAttributes(position);
+  }
+
+  private decodeAttributes(position: number): RowAttributes {
+    const row = this.rowAt(position);
+    try {
+      row.attributes = readAttributes(row.bytes, new ByteSource(row.bytes, row.attributesStart));
+    } catch (cause) {
+      throw malformedRow(position, cause);
+    }
+    return row.attributes;
   }
 
   private rowAt(position: number): LocatedRow {
