@@ -167,8 +167,9 @@ export class Command<In> {
     const { first, knownCounter } = this.target.context.incarnation;
     // The append checks the key again, so this lookup needs a majority only if it could pin the stream's incarnation.
     const finding = this.findReceipt(first === '' ? undefined : knownCounter);
-    const [found, results] = await Promise.all([finding, Promise.allSettled(loading)]);
-    const failed = results.find((result) => result.status === 'rejected');
+    const settling = Promise.allSettled(loading);
+    const found = await finding;
+    const failed = (await settling).find((result) => result.status === 'rejected');
     if (found !== undefined || failed === undefined) return found;
     return await this.receiptOrThrow(failed.reason);
   }

@@ -1,5 +1,5 @@
 import { runSliced, type TimeSlicer, type Waiter } from '../../async/index.js';
-import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import {
   ERASED_NAMESPACE,
   type HashedKey,
@@ -52,7 +52,7 @@ export class KeyLookup {
   async claim(key: HashedKey, { body }: PackedBody, waiter = FORWARDABLE): Promise<KeyClaim> {
     const { group, slices } = this.options;
     if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
-    const digest = key.digest ?? (await runSliced(slices, digesting(await runSliced(slices, openingBody(body)))));
+    const digest = key.digest ?? (await runSliced(slices, digestingBody(body)));
     const through = group.state.appliedIndex;
     const hashes = hashesOf(key);
     const earlierLookup = this.takeLookup(hashes);
@@ -151,30 +151,41 @@ export class KeyLookup {
   /** Returns the use of the first hash that has one. Even without an index, it reads each record at most once. */
   private search(hashes: readonly Uint8Array[], waiter: Waiter, unusedThrough = 0): Promise<KeyUse | undefined> {
     const { group, index } = this.options;
-    const search = async (): Promise<KeyUse | undefined> => {
-      const { keys } = group.state.machine;
-      const uses = hashes.map((hash) => keys?.get(hash));
-      const from = Math.max(firstOf(group).index, unusedThrough) + 1;
-      let to: number = keys?.forgottenIndex ?? 0;
-      for (const [position, hash] of hashes.entries()) {
-        if (uses[position] === undefined && from <= to) {
-          // The scan starts at the record that the index has found, or else after the last record that it covers.
-          const startIn = async (view: IndexView): Promise<number> => {
-            const { tail } = view;
-            return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
-          };
-          const start = Math.max(from, (await index.query(to, startIn, waiter)) ?? 0);
+    const { keys } = group.state.machine;
+    // The state remembers the keys of all later records.
+    if (unusedThrough >= (keys?.forgottenIndex ?? 0))
+      return Promise.resolve(hashes.map((hash) => keys?.get(hash)).find((use) => use !== undefined));
+    return index.limitScans(() => retryIfOvertaken(group, () => this.searchLog(hashes, waiter, unusedThrough)));
+  }
+
+  private async searchLog(
+    hashes: readonly Uint8Array[],
+    waiter: Waiter,
+    unusedThrough: number,
+  ): Promise<KeyUse | undefined> {
+    const { group, index } = this.options;
+    const { keys } = group.state.machine;
+    const uses = hashes.map((hash) => keys?.get(hash));
+    const from = Math.max(firstOf(group).index, unusedThrough) + 1;
+    let to: number = keys?.forgottenIndex ?? 0;
+    for (const [position, hash] of hashes.entries()) {
+      if (uses[position] === undefined && from <= to) {
+        // The scan starts at the record that the index has found, or else after the last record that it covers.
+        const startIn = async (view: IndexView): Promise<number> => {
+          const { tail } = view;
+          return (await view.recordWithKey(hash, { from, to })) ?? tail.index + 1;
+        };
+        const start = Math.max(from, (await index.query(to, startIn, waiter)) ?? 0);
+        if (start <= to)
           for await (const [matched, use] of this.scan(hashes, logIndex(start), logIndex(to))) {
             uses[matched] ??= use;
             if (matched === position) break;
           }
-          to = Math.min(to, start - 1);
-        }
-        if (uses[position] !== undefined) return uses[position];
+        to = Math.min(to, start - 1);
       }
-      return undefined;
-    };
-    return index.limitScans(() => retryIfOvertaken(group, search));
+      if (uses[position] !== undefined) return uses[position];
+    }
+    return undefined;
   }
 
   /** Yields each use of these hashes, with the position of its hash. */
@@ -192,6 +203,10 @@ export class KeyLookup {
       if (slices.isDue) await slices.next();
     }
   }
+}
+
+function* digestingBody(body: Uint8Array): Work<number> {
+  return yield* digesting(yield* openingBody(body));
 }
 
 function idOf(hashes: readonly Uint8Array[]): string {
