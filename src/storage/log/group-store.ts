@@ -169,15 +169,19 @@ export class GroupStore implements StreamLog {
     this.quarantine = moveAway;
   }
 
-  private async unlessCorrupt(write: () => Promise<void>): Promise<void> {
-    try {
-      if (this.corruption === undefined) return await write();
-    } catch (error) {
-      if (this.contain?.(error) !== true) throw error;
-    }
-    const { quarantine: moveAway } = this;
+  private unlessCorrupt(write: () => Promise<void>): Promise<void> {
+    return this.corruption === undefined ? write().catch(this.onFailedWrite) : this.moveAway();
+  }
+
+  private readonly onFailedWrite = (error: unknown): Promise<void> => {
+    if (this.contain?.(error) !== true) throw error;
+    return this.moveAway();
+  };
+
+  private async moveAway(): Promise<void> {
+    const { quarantine } = this;
     this.quarantine = undefined;
-    await moveAway?.(this.log.heldRecords());
+    await quarantine?.(this.log.heldRecords());
   }
 
   /**

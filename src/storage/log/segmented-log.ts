@@ -333,16 +333,15 @@ export class SegmentedLog {
     await Promise.all([prepared?.database.close(), ...this.segments.all.map((segment) => segment.retire())]);
   }
 
-  private async writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
+  private writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
     this.requireFollowing(after, records);
-    await segment.write(after, records);
-    this.recordMemberships(records);
+    const writing = segment.write(after, records);
+    return records.some(isConfiguration) ? writing.then(() => this.recordMemberships(records)) : writing;
   }
 
   private recordMemberships(records: readonly LogRecord[]): void {
-    for (const { kind, index, payload } of records) {
-      if (kind === 'configuration') this.memberships.append({ index, membership: decodeMembership(payload) });
-    }
+    for (const { index, payload } of records.filter(isConfiguration))
+      this.memberships.append({ index, membership: decodeMembership(payload) });
   }
 
   private prepare(): void {
@@ -371,4 +370,8 @@ export class SegmentedLog {
       }
     }
   }
+}
+
+function isConfiguration({ kind }: LogRecord): boolean {
+  return kind === 'configuration';
 }

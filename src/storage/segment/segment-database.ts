@@ -132,13 +132,16 @@ export class SegmentDatabase implements Buffering {
   }
 
   /** See `DiskDatabase.write`. */
-  async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    // A flush starts a new write-ahead log, whose file name is durable only when the flush ends.
-    if (this.flushing !== undefined) await this.flushing;
-    await this.use((database) => database.write(entries, deleteFrom, deleteTo));
+  write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     let bytes = entries.length * BUFFERED_ENTRY_BYTES;
     for (const entry of entries) bytes += entry.bytes.byteLength;
-    if (this.handle.isOpen) this.settings.openDatabases.writeBuffers.wrote(this, bytes);
+    const write = (): Promise<void> =>
+      this.use((database) => {
+        this.settings.openDatabases.writeBuffers.wrote(this, bytes);
+        return database.write(entries, deleteFrom, deleteTo);
+      });
+    // A flush starts a new write-ahead log, whose file name is durable only when the flush ends.
+    return this.flushing?.then(write) ?? write();
   }
 
   async flush(): Promise<void> {
@@ -212,14 +215,16 @@ export class SegmentDatabase implements Buffering {
   }
 
   /** Runs an action with the database open. */
-  async use<Result>(action: (database: DiskDatabase) => Promise<Result>): Promise<Result> {
-    if (this.retired) throw new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`);
-    try {
-      return await this.handle.use(action);
-    } finally {
-      if (!this.pinned && this.handle.isOpen) this.settings.openDatabases.used(this);
-    }
+  use<Result>(action: (database: DiskDatabase) => Promise<Result>): Promise<Result> {
+    if (this.retired)
+      return Promise.reject(new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`));
+    const using = this.handle.use(action);
+    return this.pinned ? using : using.finally(this.markUsed);
   }
+
+  private readonly markUsed = (): void => {
+    if (!this.pinned && this.handle.isOpen) this.settings.openDatabases.used(this);
+  };
 
   private async open(): Promise<DiskDatabase> {
     const { disk, repair, segmentBytes } = this.settings;
