@@ -62,7 +62,10 @@ export function indexedPathsOf(namespace: string): string[] {
 
 /** Returns the longest indexed path shared by all namespaces with this prefix, or an empty string. */
 export function indexedPathOf(prefix: string): string {
-  return indexedPathsOf(prefix).at(-1) ?? '';
+  let end = 0;
+  for (let depth = 0; depth < LIMITS.indexedPaths && prefix.includes('/', end); depth++)
+    end = prefix.indexOf('/', end) + 1;
+  return prefix.slice(0, end);
 }
 
 /** The stream that always exists. */

@@ -38,8 +38,6 @@ import type { TermStart } from './term-index.js';
 import { startTransfer } from './transfer.js';
 import { withdrawFor } from './withdrawal.js';
 
-const NOBODY: readonly ActorId[] = [];
-
 /**
  * The Raft algorithm for one group, as a pure state machine with no clock, entropy source, disk or network. A driver
  * feeds it events and executes its output (Ongaro, "Consensus: Bridging Theory and Practice", 2014).
@@ -130,9 +128,15 @@ export class RaftCore {
     return new Map([...leading.progress.keys()].map((actor) => [actor, matchIndexOf(this.server, leading, actor)]));
   }
 
-  /** The servers that this one replicates to. Empty if it is not the leader. */
-  get followers(): Iterable<ActorId> {
-    return this.leading?.progress.keys() ?? NOBODY;
+  /** The followers that may need entries or a snapshot. Empty if this server is not the leader. */
+  get laggingFollowers(): ActorId[] {
+    const { role, log } = this.server;
+    const found: ActorId[] = [];
+    if (role.name !== 'leader') return found;
+    const { lastIndex } = log;
+    for (const [actor, { state, nextIndex }] of role.progress)
+      if (state !== 'replicate' || nextIndex <= lastIndex) found.push(actor);
+    return found;
   }
 
   get diskPressure(): DiskPressure {

@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlices, withTimeout } from '../async/index.js';
+import { andThen, runSliced, type TimeSlices, withTimeout } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import {
   DEAD_LETTERS_FLAG,
@@ -28,7 +28,15 @@ import {
 } from '../machine/stream/index.js';
 import { FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
-import { batchesOf, type EventRows, joinRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+import {
+  batchesOf,
+  type EventRow,
+  type EventRows,
+  joinRows,
+  openingStoredBatch,
+  type PackedBody,
+  packBody,
+} from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';
@@ -353,17 +361,20 @@ export class Stream {
    * Returns all retained events of a query in their stored form, oldest first. Returns undefined if the index cannot
    * answer in one short step; use {@link search} then.
    */
-  async load(query: Query, options: LoadOptions): Promise<EventRows | undefined> {
+  load(query: Query, options: LoadOptions): Promise<EventRows | undefined> {
     const { through, afterCounter = 0, maxBytes = LIMITS.readResponseBytes } = options;
     const { state } = this.group;
-    if (state.appliedIndex < through) await state.reached(through);
+    if (state.appliedIndex < through) return state.reached(through).then(() => this.load(query, options));
     const { index, firstCounter } = this.first;
     const after = Math.max(afterCounter, firstCounter - 1);
     const linkIndex = this.index.links.lastIndex;
     const terms = { from: index + 1, to: through, firstCounter, afterCounter: after, maxBytes, linkIndex };
-    const rows = await this.index.queryAvailable(Math.max(through, linkIndex), (view) => loadRows(view, query, terms));
     // The index drops removed records silently, so discard the result if retention advanced during the load.
-    return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
+    const join = (rows: EventRow[] | undefined): EventRows | undefined =>
+      rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
+    return this.index.queryAvailable(Math.max(through, linkIndex), (view) =>
+      andThen(loadRows(view, query, terms), join),
+    );
   }
 
   /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */

@@ -295,7 +295,7 @@ export class CoreNode {
   }
 
   private sendAppends(nowMs: number): void {
-    for (const peer of this.core.followers) {
+    for (const peer of this.core.laggingFollowers) {
       const snapshot = this.core.takeSnapshotPlan(peer);
       if (snapshot !== undefined)
         this.snapshotSender.begin(snapshot, Buffer.from(JSON.stringify(this.entries.slice(0, this.core.beginIndex))));

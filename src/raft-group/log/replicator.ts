@@ -45,7 +45,7 @@ export class Replicator {
   }
 
   sendAll(): void {
-    for (const peer of this.parts.core.followers) this.sendTo(peer);
+    for (const peer of this.parts.core.laggingFollowers) this.sendTo(peer);
   }
 
   /** Starts the next write, if there is something to persist and no write is in progress. */

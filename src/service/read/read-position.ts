@@ -28,15 +28,19 @@ export interface CommittedEnd {
 /**
  * Returns the stream's commit index, confirmed by a majority if possible. On NO_LEADER, falls back to the local one.
  */
-export async function committedEnd(stream: {
+export function committedEnd({
+  group,
+}: {
   readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'>;
 }): Promise<CommittedEnd> {
-  try {
-    return { index: await stream.group.confirmReadIndex(), confirmed: true };
-  } catch (error) {
+  return group.confirmReadIndex().then(confirmedEnd, (error: unknown) => {
     if (!(error instanceof FlotillaError) || error.code !== 'NO_LEADER') throw error;
-    return { index: stream.group.commitIndex, confirmed: false };
-  }
+    return { index: group.commitIndex, confirmed: false };
+  });
+}
+
+export function confirmedEnd(index: LogIndex): CommittedEnd {
+  return { index, confirmed: true };
 }
 
 /**

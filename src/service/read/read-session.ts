@@ -8,6 +8,7 @@ import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
   type CommittedEnd,
   committedEnd,
+  confirmedEnd,
   type EventBound,
   endPosition,
   firstPosition,
@@ -131,8 +132,7 @@ export class ReadSession {
 
   private confirmEnd(): Promise<CommittedEnd> {
     const { plan, stream } = this.parts;
-    if (plan.consistency !== 'confirmed') return committedEnd(stream);
-    return stream.group.confirmReadIndex().then((index) => ({ index, confirmed: true }));
+    return plan.consistency === 'confirmed' ? stream.group.confirmReadIndex().then(confirmedEnd) : committedEnd(stream);
   }
 
   private wholeRange(end: LogIndex): ReadRange {

@@ -211,7 +211,7 @@ export interface KeySummary {
 export interface KeyCursor {
   /** Returns the first key that is not less than `key`. */
   seek(key: string): Promise<string | undefined> | string | undefined;
-  /** Visits a key's postings in log order, or in reverse. */
+  /** Visits a key's postings in log order, or in reverse. The visitor may shorten the span at its far end. */
   visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): Promise<void> | void;
   summarize(key: string, span: Span): Promise<KeySummary | undefined> | KeySummary | undefined;
 }

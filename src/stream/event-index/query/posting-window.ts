@@ -240,8 +240,8 @@ export class PostingWindow {
     return andThen(waiting, () => (next === undefined ? undefined : cursor.seek(next)));
   }
 
+  /** A cursor ends its visit when {@link trim} shortens the span. */
   private readonly add = (posting: Posting): boolean => {
-    if (!this.covers(posting.index)) return false;
     if (posting.last <= this.query.afterCounter) return !this.query.backwards;
     this.postings.push(posting);
     this.bytes += posting.end - posting.start;

@@ -218,14 +218,14 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     return least;
   }
 
-  visit(key: string, { from, to }: Span, backwards: boolean, visitor: PostingVisitor): void {
+  visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): void {
     for (const list of backwards ? this.sorted.toReversed() : this.sorted) {
-      let at = backwards ? list.moveTo(key, to + 1) - 1 : list.moveTo(key, from);
+      let at = backwards ? list.moveTo(key, span.to + 1) - 1 : list.moveTo(key, span.from);
       for (; at >= 0 && at < list.rows; at += backwards ? -1 : 1) {
         const entry = list.startOf(at);
         if (compareKeyAt(this.bytes, entry, key) !== 0) break;
         const posting = readPosting(key, this.postingBytes, this.postingStart(entry));
-        if (posting.index < from || posting.index > to || !visitor(posting)) return;
+        if (posting.index < span.from || posting.index > span.to || !visitor(posting)) return;
       }
       list.guess = at;
     }

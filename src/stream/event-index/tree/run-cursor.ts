@@ -99,13 +99,13 @@ export class RunCursor implements KeyCursor {
     return true;
   }
 
-  private visitBackwards(key: string, row: Row, { from, to }: Span, visitor: PostingVisitor): boolean {
+  private visitBackwards(key: string, row: Row, span: Span, visitor: PostingVisitor): boolean {
     const postings: Posting[] = [];
-    this.visitRow(key, row, { from: 0, to }, (posting) => {
+    this.visitRow(key, row, { from: 0, to: span.to }, (posting) => {
       postings.push(posting);
       return true;
     });
-    return postings.reverse().every((posting) => posting.index >= from && visitor(posting));
+    return postings.reverse().every((posting) => posting.index >= span.from && visitor(posting));
   }
 
   /** Moves to the first row at or after a key and log index, or to a leaf's end if that row has a greater key. */
