@@ -6,8 +6,12 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
   try {
     return await call();
   } catch (error) {
-    throw new CallbackFailure(error);
+    return failInCallback(error);
   }
+}
+
+function failInCallback(error: unknown): never {
+  throw new CallbackFailure(error);
 }
 
 /**
@@ -40,7 +44,7 @@ export class ApplicationCalls {
 
   /** Throws a CallbackFailure if the call fails or runs out of time. */
   call<Result>(call: () => Result): Promise<Awaited<Result>> {
-    return callApplication(() => this.limited(call));
+    return this.limited(call).catch(failInCallback);
   }
 
   /**
@@ -63,9 +67,17 @@ export class ApplicationCalls {
   private limited<Result>(call: () => Result): Promise<Awaited<Result>> {
     return new Promise((resolve, reject) => {
       const result = Promise.resolve(call());
-      const forget = (): void => void this.running.delete(reject);
       this.running.add(reject);
-      result.then(resolve, reject).then(forget, forget);
+      result.then(
+        (value) => {
+          this.running.delete(reject);
+          resolve(value);
+        },
+        (error: unknown) => {
+          this.running.delete(reject);
+          reject(error);
+        },
+      );
       // A call that has already returned keeps its result.
       if (this.isExpired) queueMicrotask(() => this.expire());
     });

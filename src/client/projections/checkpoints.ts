@@ -72,9 +72,10 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
     this.lease.signal.throwIfAborted();
   }
 
-  private async perform(work: Work<undefined>, around: Around): Promise<void> {
-    await this.lease.requireValid();
-    if (work !== undefined) await this.calls.call(() => around(() => this.calls.complete(() => work(undefined))));
+  private perform(work: Work<undefined>, around: Around): Promise<unknown> | undefined {
+    const { calls } = this;
+    const run = () => work && calls.call(() => around(() => calls.complete(() => work(undefined))));
+    return this.lease.requireValid()?.then(run) ?? run();
   }
 }
 

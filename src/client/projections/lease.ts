@@ -86,9 +86,9 @@ export class Lease {
   /**
    * Like {@link confirm}, but contacts the leader only if the lease may have expired, such as after a process pause.
    */
-  async requireValid(): Promise<void> {
+  requireValid(): Promise<unknown> | undefined {
     this.signal.throwIfAborted();
-    if (performance.now() >= this.validUntilMs) await this.confirm();
+    return performance.now() < this.validUntilMs ? undefined : this.confirm();
   }
 
   /** Whether the leader can defer a commit, and the client's timeout leaves room for that. */
