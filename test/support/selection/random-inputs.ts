@@ -217,7 +217,9 @@ export class RandomInputs {
     const before = escaped(characters.slice(0, at).join(''));
     const after = escaped(characters.slice(at + 1).join(''));
     const character = characters[at];
-    const classes = [`[${character}]`, `[${character}/1]`, `[${character}-${character}]`, '[a-z0-9]', '[!/]', '[!b]'];
+    // "[!]" would be a negated class without an end.
+    const alone = character === '!' ? '[a!]' : `[${character}]`;
+    const classes = [alone, `[${character}/1]`, `[${character}-${character}]`, '[a-z0-9]', '[!/]', '[!b]'];
     const one = this.pick([escaped(character), '?', this.pick(classes)]);
     return this.pick([`${before}${one}*`, `*${one}${after}`, `${before}*${after}`, before + one + after]);
   }
