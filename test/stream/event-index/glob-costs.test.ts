@@ -1,6 +1,6 @@
 /** Counts the work of globs in a shop with a few refunds, whose log and leaves are not cached. */
 import assert from 'node:assert/strict';
-import { mock, test } from 'node:test';
+import { mock, test as plainTest } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import {
   compileConditions,
@@ -58,10 +58,19 @@ const stream = cluster.stream(1);
 for (let at = 0; at < EVENTS; at += PER_RECORD)
   await Promise.all([stream.submit(packBody(all.slice(at, at + PER_RECORD))), cluster.settle()]);
 await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
-Object.assign(LIMITS, { indexLeafCacheBytes: 0 });
 const files = cluster.node(1).storage.indexFiles(GROUP);
 await readWith(stream, { filter: { tags: ['opens the index'] } });
 const logReads = mock.method(stream.group, 'read');
+
+/** Cached leaves would hide reads. The limit is restored, because other files share the process. */
+function test(name: string, run: () => Promise<void>): void {
+  void plainTest(name, (context) => {
+    const { indexLeafCacheBytes } = LIMITS;
+    Object.assign(LIMITS, { indexLeafCacheBytes: 0 });
+    context.after(() => Object.assign(LIMITS, { indexLeafCacheBytes }));
+    return run();
+  });
+}
 
 function matching(terms: QueryTerms): number[] {
   const query = compileQuery(terms);
