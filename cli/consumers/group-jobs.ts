@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { oneLine } from '../../src/base/index.js';
+import { FlotillaError, oneLine } from '../../src/base/index.js';
 import type { GroupJob } from '../../src/client/index.js';
 import { checkGroupName, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
@@ -7,13 +7,15 @@ import { clientCommand, Settings, withClient, withReader } from '../io/options.j
 import { printResult, tableOf } from '../io/output.js';
 import { type Family, NOUNS } from './group-parked.js';
 
-/** `flotilla group jobs …`: manages the events that a consumer group is working on. */
+/** `flotilla group jobs …`: manages the jobs of a consumer group. */
 export function jobsCommand(family: Family = 'group'): Command {
   return new Command('jobs')
-    .description('list, retry and park running or failing events')
+    .description('list, find, retry, park and cancel jobs')
     .addCommand(listCommand(family))
+    .addCommand(showCommand(family))
     .addCommand(changeCommand(family, 'retry'))
-    .addCommand(changeCommand(family, 'park'));
+    .addCommand(changeCommand(family, 'park'))
+    .addCommand(cancelCommand(family));
 }
 
 function listCommand(family: Family): Command {
@@ -91,5 +93,52 @@ function changeCommand(family: Family, word: keyof typeof CHANGES): Command {
     );
     const text = `${done} ${count} ${count === 1 ? 'event' : 'events'} of ${family} ${name}\n`;
     await printResult(settings.flag('json') ? { count } : text);
+  });
+}
+
+function jobCommand(family: Family, word: string, description: string, help: string): Command {
+  return clientCommand(word, description, `${help}\n\nExample:\n  $ flotilla ${family} jobs ${word} billing 12345.1`)
+    .argument('<name>', `${NOUNS[family]} name`)
+    .argument('<id>', 'event id')
+    .option('--json', 'print the result as JSON');
+}
+
+function checkedJob(command: Command, name: string, id: string): Settings {
+  const settings = new Settings(command);
+  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+  settings.checkedArgument('id', () => parseEventId(id, 'id'));
+  return settings;
+}
+
+function showCommand(family: Family): Command {
+  const help = `A job is scheduled, waiting, running, retrying, declined, parked, missed, cancelled
+or finished.`;
+  const command = jobCommand(family, 'show', 'show the state of any job', help);
+  return command.action(async (name: string, id: string) => {
+    const settings = checkedJob(command, name, id);
+    const job = await withReader(settings, (client) => client.group(name).job(id));
+    const { namespace, state, attempt, nextTryAt, consumer, lastError } = job;
+    const rows = Object.entries({
+      ...{ event: job.id, namespace, state, attempt: attempt > 0 ? String(attempt) : '', consumer },
+      ...{ 'next try': nextTryAt?.toISOString() ?? '', 'last error': lastError },
+    });
+    const shown = rows.flatMap(([title, value]) => (value === '' ? [] : [[title, oneLine(value)]]));
+    await printResult(settings.flag('json') ? job : tableOf(shown));
+  });
+}
+
+function cancelCommand(family: Family): Command {
+  const help = `The job is not delivered again. If it is running, its handler is aborted, and its
+response is not stored. The command fails if the job is finished or still scheduled.`;
+  const command = jobCommand(family, 'cancel', 'cancel a job', help);
+  return command.action(async (name: string, id: string) => {
+    const settings = checkedJob(command, name, id);
+    const state = await withClient(settings, (client) => client.group(name).cancel(id));
+    if (state !== 'cancelled') {
+      const advice =
+        state === 'scheduled' ? '; to cancel it for all consumer groups, use flotilla scheduled cancel' : '';
+      throw new FlotillaError('CONDITION_FAILED', `job ${id} was not cancelled, because it is ${state}${advice}`);
+    }
+    await printResult(settings.flag('json') ? { state } : `Cancelled job ${id} of ${family} ${name}\n`);
   });
 }

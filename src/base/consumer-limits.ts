@@ -49,6 +49,10 @@ export const CONSUMER_LIMITS = {
   consumerNameLength: 100,
   /** The jobs in one listing, and the ids in one request to retry or park. */
   listedJobs: 1000,
+  /** The ranges of cancelled jobs whose turn has not come yet, per consumer group. Adjacent events form one range. */
+  cancelledRanges: 16_384,
+  /** How long a cancellation waits for an outcome of its job that is being committed. */
+  cancelWaitMs: 5000,
   /** A deferred acknowledgement joins the first append after the minimum, and is written alone after the maximum. */
   acknowledgementDelayMsMin: 25,
   acknowledgementDelayMsMax: 150,

@@ -280,6 +280,10 @@ export const ERROR_REASONS = {
     code: 'NOT_FOUND',
     meaning: 'The scheduled event was cancelled before, and will not be delivered.',
   },
+  JOB_CANCELLED: {
+    code: 'DELIVERY_EXPIRED',
+    meaning: 'Client only: the job was cancelled, so it is not redelivered, and its response is not stored.',
+  },
   ALREADY_DUE: { code: 'NOT_FOUND', meaning: 'The scheduled event is already due, so it cannot be cancelled.' },
   APPEND_OVERLOAD: {
     code: 'TOO_MANY_REQUESTS',

@@ -7,6 +7,16 @@ export type GroupOrder = (typeof GROUP_ORDERS)[number];
 
 /** Why a job is not running. The protocol encodes each as its index plus one. */
 export const JOB_REASONS = ['backoff', 'postponed', 'rate-limit', 'parked', 'paused', 'consumer'] as const;
+
+/** The protocol encodes each state as its index plus one. */
+export const LISTED_JOB_STATES = ['running', 'retrying', 'declined', 'waiting'] as const;
+export const JOB_STATES = [...LISTED_JOB_STATES, 'scheduled', 'parked', 'missed', 'cancelled', 'finished'] as const;
+
+/**
+ * `scheduled`: its delivery time has not come. `missed`: the consumer group passed it before its filter matched it.
+ * `finished`: it needs no delivery, because it was acknowledged, was dropped, or precedes the consumer group's start.
+ */
+export type JobState = (typeof JOB_STATES)[number];
 export type JobReason = (typeof JOB_REASONS)[number];
 
 /** At most `max` deliveries of a consumer group start in any period of `perMs` milliseconds. */

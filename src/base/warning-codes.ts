@@ -236,7 +236,7 @@ export const WARNINGS = {
   FLOTILLA_SKIPPED_EVENTS: {
     cause: "Within the last seven days, retention deleted events that the worker's consumer group had not handled.",
     remedy:
-      'Set `keepUnfinished` or raise the limits of the stream, and see [Events skipped](../operations/runbook.md#events-skipped).',
+      'Set `keepUnfinished` or raise the limits, and see [Events skipped](../operations/runbook.md#events-skipped).',
   },
   FLOTILLA_SLOW_BATCH: {
     cause: 'A batch of a projection has been running for a long time, and later events wait for it.',

@@ -1,6 +1,6 @@
 /** The public API of the TypeScript client. */
 
-export type { GroupRateLimit, RecurringPause, RetentionHold, UnfinishedState } from '../base/index.js';
+export type { GroupRateLimit, JobState, RecurringPause, RetentionHold, UnfinishedState } from '../base/index.js';
 export {
   type Action,
   type ErrorCode,
@@ -78,7 +78,7 @@ export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.js';
 export { Delivery, type RetryOptions } from './consumers/delivery.js';
 export type { LoopOptions } from './consumers/delivery-loop.js';
 export type { GroupInfo, GroupMember } from './consumers/group-info.js';
-export type { GroupJob, JobSelection, JobsOptions } from './consumers/group-jobs.js';
+export type { GroupJob, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
 export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
 export type {

@@ -1,4 +1,12 @@
-import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, JOB_REASONS, mapSettings, pageOf } from '../base/index.js';
+import {
+  GROUP_ORDERS,
+  GROUP_SETTING_NAMES,
+  invalidArgument,
+  JOB_REASONS,
+  JOB_STATES,
+  mapSettings,
+  pageOf,
+} from '../base/index.js';
 import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import type { GroupSettings } from '../machine/stream/index.js';
@@ -13,7 +21,7 @@ import {
   type NewGroupSettings,
   parkedLossOf,
 } from '../service/index.js';
-import type { Job } from '../stream/index.js';
+import type { Job, JobInfo } from '../stream/index.js';
 import {
   eventToProto,
   filterToProto,
@@ -80,6 +88,10 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     listJobs: async (request, { caller }) => ({ jobs: (await groups.jobs.list(caller, request)).map(jobToProto) }),
     retryJobs: async (request, { caller }) => ({ count: await groups.jobs.retry(caller, request) }),
     parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
+    getJob: async (request, { caller }) => ({ job: jobToProto(await groups.jobs.get(caller, request)) }),
+    cancelJob: async (request, { caller }) => ({
+      state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
+    }),
     listParked: async (request, stream, call) => {
       call.sendHeaders();
       for await (const events of groups.parked(call.caller, request, call.signal))
@@ -174,16 +186,16 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
   };
 }
 
-const JOB_STATES = {
-  running: proto.JobState.RUNNING,
-  retrying: proto.JobState.RETRYING,
-  declined: proto.JobState.DECLINED,
-  waiting: proto.JobState.WAITING,
-} as const;
-
-function jobToProto({ reason, key = '', behind = 0, behindComplete = false, ...job }: Job): proto.Job {
+function jobToProto({
+  copyId: _,
+  reason,
+  key = '',
+  behind = 0,
+  behindComplete = false,
+  ...job
+}: JobInfo & Omit<Job, 'state'>): proto.Job {
   const waiting = { reason: reason === undefined ? 0 : JOB_REASONS.indexOf(reason) + 1, key, behind, behindComplete };
-  return { ...job, ...waiting, state: JOB_STATES[job.state] };
+  return { ...job, ...waiting, state: JOB_STATES.indexOf(job.state) + 1 };
 }
 
 function parkedToProto({ event, copyId, ...parked }: ParkedEvent): proto.ParkedEvent {
@@ -216,7 +228,11 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
   if (answer.kind === 'expired')
     return responseOf({
       $case: 'expired',
-      value: { deliveryIds: [...answer.ids], erasedIds: [...(answer.erasedIds ?? [])] },
+      value: {
+        deliveryIds: [...answer.ids],
+        erasedIds: [...(answer.erasedIds ?? [])],
+        cancelled: answer.isCancelled === true,
+      },
     });
   if (answer.kind === 'changed')
     return {

@@ -380,6 +380,7 @@ async function mirrorConsumerGroups(
     metrics.heldKeys.set(labels, stats.heldKeys ?? 0);
     metrics.missed.set(labels, stats.missed ?? 0);
     metrics.parked.set(labels, stats.parked);
+    metrics.acknowledged.inc(labels, group.acknowledged);
     metrics.redelivered.inc(labels, group.redelivered);
     metrics.skipped.inc(labels, stats.skipped);
     metrics.parkedLost.inc(labels, group.parkedLoss?.count ?? 0);

@@ -258,6 +258,10 @@ export const FEATURES = {
       changes?.keepUnfinished === true || changes?.keepUnfinished === KEEP_UNFINISHED_ON,
   },
   lostParked: { version: VERSION_8, name: 'recording the parked events that retention deletes' },
+  singleJobs: { version: VERSION_8, name: 'finding or cancelling a job' },
+  // The traces of earlier releases would list such a copy.
+  linkedDueCopies: { version: VERSION_8, name: 'due copies with a parent' },
+  jsonResponses: { version: VERSION_8, name: 'an acknowledgement with events' },
 } as const satisfies Record<string, Feature>;
 
 /** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */

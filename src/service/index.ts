@@ -30,6 +30,7 @@ export { backlogOf, parkedLossOf } from './consumers/group-info.js';
 export type * from './consumers/group-member.js';
 export type * from './consumers/groups.js';
 export type * from './consumers/member-messages.js';
+export type { JobResponse } from './consumers/responses.js';
 export type * from './consumers/webhooks.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';

@@ -15,7 +15,7 @@ export type { BacklogStats } from './consumers/backlog.js';
 export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement } from './consumers/consumer.js';
 export { ExpiredDeliveries } from './consumers/consumer.js';
 export type { ConsumerGroupStats } from './consumers/consumers.js';
-export type { Job } from './consumers/jobs.js';
+export type { Job, JobInfo } from './consumers/jobs.js';
 export { outcomesIn } from './consumers/ledger-filter.js';
 export { unknownGroup } from './consumers/local-group.js';
 export type { NewKinds } from './consumers/passed-events.js';

@@ -206,7 +206,7 @@ export class Retention {
     if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
   }
 
-  /** Returns a counter before which no event is unfinished, and notes the hold. If the search fails, all events stay. */
+  /** Returns a counter before which no event is unfinished, and notes the hold. A failed search keeps all events. */
   private async finishedBefore(wanted: number, { maxBytes }: StreamSettings, applied: Applied): Promise<number> {
     const { group, clock } = this.options;
     const { firstCounter } = firstOf(group);

@@ -148,7 +148,8 @@ export class Stream {
     this.keys = new KeyLookup({ group, index, slices });
     this.checks = new EventChecks({ group, slices });
     this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
-    const consumers = new Consumers({ group, clock, budget, index, activeVersion, deferred, matcher }, append);
+    const { events } = this;
+    const consumers = new Consumers({ group, clock, budget, index, events, activeVersion, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();

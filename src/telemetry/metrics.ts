@@ -313,6 +313,10 @@ function consumerGroupGauges({ gaugeByGroup }: Instruments) {
 
 function consumerGroupCounters({ counterByGroup }: Instruments) {
   return {
+    acknowledged: counterByGroup(
+      'flotilla_consumer_group_acknowledged_total',
+      'Leader only: events that consumers have acknowledged.',
+    ),
     redelivered: counterByGroup(
       'flotilla_consumer_group_redelivered_total',
       'Leader only: failed delivery attempts that led to a redelivery.',

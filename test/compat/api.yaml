@@ -150,6 +150,7 @@ exports:
     commitIndex: Gauge
     consumerGroups:
       {
+        acknowledged: Counter,
         backlog: Gauge,
         backlogAge: Gauge,
         declined: Gauge,
@@ -601,6 +602,7 @@ exports:
             commitIndex: Gauge,
             consumerGroups:
               {
+                acknowledged: Counter,
                 backlog: Gauge,
                 backlogAge: Gauge,
                 declined: Gauge,
@@ -1086,6 +1088,7 @@ exports:
             commitIndex: Gauge,
             consumerGroups:
               {
+                acknowledged: Counter,
                 backlog: Gauge,
                 backlogAge: Gauge,
                 declined: Gauge,
@@ -1456,6 +1459,7 @@ exports:
       '"IDEMPOTENCY_KEY_REUSED"',
       '"INCARNATION_MISMATCH"',
       '"INVALID_TOKEN"',
+      '"JOB_CANCELLED"',
       '"MALFORMED_MESSAGE"',
       '"PROTOCOL_MISMATCH"',
       '"TOO_MANY_EVENTS"',
@@ -1505,7 +1509,20 @@ exports:
       }
   flotilla/client type ImportVerification: $ImportVerification
   flotilla/client type InputOf: generic
+  flotilla/client type JobInfo: $JobInfo
   flotilla/client type JobSelection: $JobSelection
+  flotilla/client type JobState:
+    [
+      '"cancelled"',
+      '"declined"',
+      '"finished"',
+      '"missed"',
+      '"parked"',
+      '"retrying"',
+      '"running"',
+      '"scheduled"',
+      '"waiting"'
+    ]
   flotilla/client type JobsOptions: $JobsOptions
   flotilla/client type JointReceipt:
     count: number
@@ -1708,6 +1725,7 @@ exports:
                 '"IDEMPOTENCY_KEY_REUSED"',
                 '"INCARNATION_MISMATCH"',
                 '"INVALID_TOKEN"',
+                '"JOB_CANCELLED"',
                 '"MALFORMED_MESSAGE"',
                 '"PROTOCOL_MISMATCH"',
                 '"TOO_MANY_EVENTS"',
@@ -2479,12 +2497,36 @@ types:
   $ConsumerGroup:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
+    cancel:
+      {
+        ():
+          {
+            arg0: string,
+            arg1?: $CallOptions,
+            returns:
+              {
+                Promise<0>:
+                  [
+                    '"cancelled"',
+                    '"declined"',
+                    '"finished"',
+                    '"missed"',
+                    '"parked"',
+                    '"retrying"',
+                    '"running"',
+                    '"scheduled"',
+                    '"waiting"'
+                  ]
+              }
+          }
+      }
     create: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     deliveries: { (): { arg0?: $LoopOptions, returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
     dropMissed: { (): { arg0?: $CallOptions, returns: { Promise<0>: number } } }
     dropParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    job: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $JobInfo } } }
     jobs: { (): { arg0?: $JobsOptions, returns: { Promise<0>: { Array<0>: $GroupJob } } } }
     name: string
     parkNow: { (): { arg0: { ids: { Array<0>: string }, signal?: AbortSignal }, returns: { Promise<0>: number } } }
@@ -3247,6 +3289,7 @@ types:
         '"IDEMPOTENCY_KEY_REUSED"',
         '"INCARNATION_MISMATCH"',
         '"INVALID_TOKEN"',
+        '"JOB_CANCELLED"',
         '"MALFORMED_MESSAGE"',
         '"PROTOCOL_MISMATCH"',
         '"TOO_MANY_EVENTS"',
@@ -3623,6 +3666,27 @@ types:
     namespace: string
     nextTryMs: number
     state: [ '"declined"', '"retrying"', '"running"', '"waiting"' ]
+    type: string
+  $JobInfo:
+    attempt: number
+    consumer: string
+    id: string
+    lastError: string
+    namespace: string
+    nextTryAt?: Date
+    reason?: [ '"backoff"', '"consumer"', '"parked"', '"paused"', '"postponed"', '"rate-limit"' ]
+    state:
+      [
+        '"cancelled"',
+        '"declined"',
+        '"finished"',
+        '"missed"',
+        '"parked"',
+        '"retrying"',
+        '"running"',
+        '"scheduled"',
+        '"waiting"'
+      ]
     type: string
   $JobSelection:
     ids?: { Array<0>: string }

@@ -245,6 +245,7 @@ async function groups(node: Node): Promise<void> {
   const { service, stream } = node;
   const [pulled] = await service.groups.pull(ADMIN, { stream, ...named, limit: 1, waitMs: 10_000 });
   await service.groups.settle(ADMIN, { stream, ...named, acknowledged: [pulled.id], refused: [], extended: [] });
+  if (service.groups.respond !== undefined) await singleJobs(node, named);
 
   const consumer = node.session('consume');
   const join = node.message('JoinGroup', { stream, ...group, tracksLeases: true });
@@ -276,6 +277,24 @@ async function groups(node: Node): Promise<void> {
   await service.groups.drop(ADMIN, { stream, ...selection, copyIds: ['100001'.padStart(25, '0')] });
   await node.call('dropParked', selection);
   await node.call('deleteGroup', named);
+}
+
+async function singleJobs(node: Node, named: { name: string }): Promise<void> {
+  const { service, stream } = node;
+  const { groups } = service;
+  const { receipt } = await node.call('append', { events: [newEvent(node), newEvent(node)] });
+  const [{ id: deliveryId }] = await groups.pull(ADMIN, { stream, ...named, limit: 1, waitMs: 10_000 });
+  const events = [{ namespace: '/e', data: Uint8Array.of(1) }];
+  await groups.respond(ADMIN, {
+    stream,
+    ...named,
+    response: { deliveryId, events, conditions: [], idempotencyKey: 'r' },
+  });
+  const job = { ...named, id: receipt.lastId };
+  await groups.jobs.waiting(ADMIN, { stream, ...named, limit: 1 });
+  await groups.jobs.ofEvent(ADMIN, { stream, id: job.id });
+  await node.call('getJob', job);
+  await node.call('cancelJob', job);
 }
 
 async function webhooks(node: Node, url: string): Promise<void> {
@@ -373,7 +392,10 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   if (service.streams.previewRetention !== undefined)
     await node.call('previewRetention', { settings: node.message('StreamSettings', { maxEvents: 1, ...validation }) });
   await node.call('getStream');
+  const keep = (keepUnfinished: boolean) => service.streams.change(ADMIN, { stream: '', changes: { keepUnfinished } });
+  if (service.groups.respond !== undefined) await keep(true);
   for (const each of nodes.all) await each.call('getStream', { stream: '' });
+  if (service.groups.respond !== undefined) await keep(false);
 
   const permissions = [{ actions: ['read'], streams: [stream], namespaces: ['/a/**'], groups: ['billing'] }];
   const account = { name: 'ann', permissions, rateLimits: ['read=9/s'], password: 'a long password' };

@@ -113,6 +113,8 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ListJobsRequest: { target: 'stream name', narrows: 'limit' },
   RetryJobsRequest: { target: 'stream name', checked: 'ids' },
   ParkJobsRequest: { target: 'stream name', checked: 'ids' },
+  GetJobRequest: { target: 'stream name', checked: 'id' },
+  CancelJobRequest: { target: 'stream name', checked: 'id' },
   ReplayMissedRequest: { target: 'stream name' },
   DropMissedRequest: { target: 'stream name' },
   WorkerDefinitions: { stored: 'selected others' },
@@ -271,10 +273,11 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   },
   'EventService/Socket': {
     target: 'stream group',
-    checked: 'credential glob ignoreCase anyOf globs subtrees templates channel events',
+    checked:
+      'credential glob ignoreCase anyOf globs subtrees templates channel events conditions idempotencyKey subtree',
     narrows: 'exclude type types tag tags where last latest limit occurredSince occurredUntil',
     stored: 'consumerName acknowledge retry postpone deliveryId afterMs error park reason release extend',
-    position: 'startAfter incarnation endBefore endAt since until fromNow onGap checkpoints',
+    position: 'after startAfter incarnation endBefore endAt since until fromNow onGap checkpoints',
     transport: 'op id ref credit count stop backwards',
   },
   'NamespaceService/ListNamespaces': { checked: 'prefix', narrows: 'countLimit' },
@@ -285,6 +288,7 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'GroupService/ResetGroup': { position: 'startAfter since fromNow' },
   'GroupService/Consume': {
     target: 'name',
+    checked: 'glob subtree',
     stored: 'acknowledge reason postpone',
     narrows: 'limit',
     transport: 'waitMs',

@@ -145,7 +145,8 @@ async function addEvents({ client, call, url }: Node, commands: number, visits: 
   const cancelled = await client.produce({ namespace: '/reminders/late/set', delayMs: 3_600_000 });
   await call(OPERATIONS.cancelScheduled, { id: cancelled.id });
   await addDefinitions(call, `${url}/unused`);
-  return { oldest, middle, child, scheduled, cancelled };
+  const [job] = await toArray(client.read({ glob: '/orders/*/placed', limit: 1 }));
+  return { oldest, middle, child, scheduled, cancelled, job };
 }
 
 /** Adds what the shop lacks. No consumer runs, so nothing reads in the background. */

@@ -23,10 +23,10 @@ const PERMISSIONS = {
   'read, any group': 'listStreams',
   'read, scoped': `getEvent getProjection getScheduled listDefinitions listNamespaces listProjections listScheduled read
     listImportRanges sampleTags saveSnapshot trace getRecurring listRecurring`,
-  'read, scoped, any group': 'listGroups',
-  'read, scoped, named group': 'getGroup listJobs listParked',
+  'read, scoped, any group': 'listEventJobs listGroups',
+  'read, scoped, named group': 'getGroup getJob listJobs listParked listWaitingJobs',
   'consume, scoped': 'acquireProjection readChannel updateProjection',
-  'consume, scoped, named group': 'consume createGroup pull settle',
+  'consume, scoped, named group': 'consume createGroup pull respond settle',
   manage: `addTags deleteImport
     awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream
     deleteWebhook discardSnapshots findAccountWebhooks getWebhook listWebhookAttempts listWebhooks pauseWebhook
@@ -34,8 +34,8 @@ const PERMISSIONS = {
   'manage, scoped': `cancelScheduledAsManager deleteProjection dropProjectionMissed replayProjectionMissed
     resetProjection setProjectionFilter skipProjectionEvent controlRecurringAsManager`,
   erase: 'erase exportErasures getPurgeProgress getReplicaPurge listErasures',
-  'manage, scoped, named group': `deleteGroup dropMissed dropParked parkJobs pauseGroup replayMissed replayParked
-    resetGroup resumeGroup retryJobs setGroup`,
+  'manage, scoped, named group': `cancelJob deleteGroup dropMissed dropParked parkJobs pauseGroup replayMissed
+    replayParked resetGroup resumeGroup retryJobs setGroup`,
 };
 
 function accessOf({ permission, scoped, group }: Operation): string {

@@ -306,5 +306,8 @@ test('an aborted pull takes no event, and a long-waiting pull gets a full lease'
   await cluster.advance(2000);
   const [none, given = []] = await Promise.all(pulls);
   assert.deepEqual([none, given.length], [[], 1]);
-  await Promise.all([consumers.settle('a', { ...NOTHING, acknowledged: given.map(({ id }) => id) }), cluster.settle()]);
+  await Promise.all([
+    (await consumers.pulled('a')).settle({ ...NOTHING, acknowledged: given.map(({ id }) => id) }),
+    cluster.settle(),
+  ]);
 });

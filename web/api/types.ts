@@ -20,6 +20,7 @@ export type TracedEvent = Get<'/v1/streams/{stream}/events/{id}/trace'>['events'
 export type NamespaceChild = Get<'/v1/streams/{stream}/namespaces/children'>['children'][number];
 export type Group = Get<'/v1/streams/{stream}/groups/{name}'>;
 export type Job = Get<'/v1/streams/{stream}/groups/{name}/jobs'>['jobs'][number];
+export type JobInfo = Get<'/v1/streams/{stream}/groups/{name}/jobs/{id}'>;
 export type Projection = Get<'/v1/streams/{stream}/projections/{name}'>;
 export type Webhook = Get<'/v1/streams/{stream}/webhooks/{name}'>;
 export type Attempt = Get<'/v1/streams/{stream}/webhooks/{name}/deliveries'>['deliveries'][number];

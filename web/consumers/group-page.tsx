@@ -18,6 +18,7 @@ import { MissedCard } from './missed-card.js';
 import { ParkedCard } from './parked-card.js';
 import { GroupStatus, orderOf, ProgressStats } from './progress.js';
 import { StartFields, startOf } from './start-fields.js';
+import { FindJobButton, FoundJobCard, WaitingCard } from './waiting-card.js';
 
 const GROUP = '/v1/streams/{stream}/groups/{name}';
 
@@ -63,14 +64,23 @@ export function GroupPage({ path }: { path: Named }): VNode {
       title={path.name}
       status={current && <GroupStatus group={current} />}
       subtitle={`Consumer group of stream ${path.stream}`}
-      actions={mayManage && current && <GroupActions path={path} paused={current.paused} />}
+      actions={
+        current && (
+          <>
+            <FindJobButton path={path} />
+            {mayManage && <GroupActions path={path} paused={current.paused} />}
+          </>
+        )
+      }
     >
       <Loaded query={query}>
         {({ group, history }) => (
           <>
             <ProgressStats progress={group} />
+            <FoundJobCard path={path} />
             {group.missed > 0 && <MissedCard path={path} group={group} />}
             <JobsCard path={path} order={group.settings.order} holdOnPark={group.settings.holdOnPark} />
+            <WaitingCard path={path} />
             <div class="columns wide-left">
               <Card title="Backlog over time">
                 <Chart

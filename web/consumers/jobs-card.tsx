@@ -5,39 +5,21 @@ import type { Job, Named, Webhook } from '../api/types.js';
 import { EventLink } from '../events/event-table.js';
 import { Namespace } from '../events/namespace.js';
 import { POLL_MS, useQuery } from '../state/query.js';
-import { ActionButton, FormButton } from '../ui/dialog.js';
+import { ActionButton } from '../ui/dialog.js';
 import { Empty, Loaded } from '../ui/feedback.js';
-import { formatCount, formatDuration, plural, shortId } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
+import { formatCount, plural } from '../ui/format.js';
+import { Card } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
+import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
 
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 const SHOWN = 25;
 
-const STATES = {
-  running: { tone: 'good', label: 'Running' },
-  retrying: { tone: 'bad', label: 'Retrying' },
-  declined: { tone: 'warning', label: 'Declined' },
-  waiting: { tone: 'neutral', label: 'Waiting' },
-} as const;
-
 const COLUMNS: readonly Column<Job>[] = [
   { title: 'Event', cell: ({ id }) => <EventLink id={id} /> },
   { title: 'Namespace', class: 'namespace', cell: ({ namespace }) => <Namespace name={namespace} /> },
-  {
-    title: 'State',
-    cell: (job) => (
-      <>
-        <Status {...STATES[job.state]} />
-        <small class="clip">{detailOf(job)}</small>
-      </>
-    ),
-  },
-  {
-    title: 'Attempt',
-    class: 'number',
-    cell: ({ state, attempt, reason }) => (state === 'running' || reason === 'parked' ? attempt : `${attempt} (next)`),
-  },
+  STATE_COLUMN,
+  ATTEMPT_COLUMN,
   {
     title: 'Behind it',
     cell: ({ key, behind, behindComplete }) => (
@@ -49,19 +31,8 @@ const COLUMNS: readonly Column<Job>[] = [
       </>
     ),
   },
-  { title: 'Last error', class: 'fill', cell: ({ lastError }) => <span class="error-text">{lastError}</span> },
+  ERROR_COLUMN,
 ];
-
-function detailOf({ state, reason, consumer, nextTry }: Job): string {
-  if (state === 'running') return consumer;
-  if (state === 'declined') return 'No consumer knows it';
-  if (reason === 'parked') return 'Parked, holds its key';
-  if (reason === 'rate-limit') return 'Rate limit reached';
-  if (reason === 'paused') return 'The group is paused';
-  const leftMs = nextTry === undefined ? 0 : Date.parse(nextTry) - Date.now();
-  if (reason === 'postponed' && leftMs > 0) return `Postponed for ${formatDuration(leftMs)}`;
-  return leftMs > 0 ? `Next try in ${formatDuration(leftMs)}` : 'Waiting for a consumer';
-}
 
 function subtitleOf(jobs: readonly Job[], order: Webhook['order'], mayRetry: boolean): string {
   const waiting = order === 'all' ? 'All later events' : 'Later events with the same ordering key';
@@ -88,19 +59,14 @@ export function JobsCard({ path, order, holdOnPark = false }: JobsProps): VNode 
   const mayManage = useRights().group('manage', path.stream, path.name);
   const params = { path, query: { limit: SHOWN + 1 } };
   const query = useQuery([path], async (signal) => (await dataOf(api.GET(JOBS, { params, signal }))).jobs, POLL_MS);
-  const retry = async (id?: string[]): Promise<string> => {
-    const { count } = await dataOf(api.POST(`${JOBS}/retry`, { params: { path, query: { id } } }));
+  const retry = async (): Promise<string> => {
+    const { count } = await dataOf(api.POST(`${JOBS}/retry`, { params: { path } }));
     return `Retrying ${plural(count, 'event')}`;
   };
   const actions: Column<Job> = {
     title: 'Actions',
     class: 'row-actions',
-    cell: ({ id, state, reason, nextTry }) => (
-      <>
-        {(nextTry !== undefined || state === 'declined') && <ActionButton label="Retry now" run={() => retry([id])} />}
-        {state !== 'running' && reason !== 'parked' && <ParkButton path={path} id={id} holds={holdOnPark} />}
-      </>
-    ),
+    cell: (job) => <JobActions path={path} job={job} holds={holdOnPark} />,
   };
   const jobs = query.data ?? [];
   const mayRetry = mayManage && jobs.some(({ nextTry }) => nextTry !== undefined);
@@ -108,7 +74,7 @@ export function JobsCard({ path, order, holdOnPark = false }: JobsProps): VNode 
     <Card
       title="Running and retrying events"
       subtitle={subtitleOf(jobs, order, mayRetry)}
-      actions={mayRetry && <ActionButton label="Retry all now" icon="replay" run={() => retry()} />}
+      actions={mayRetry && <ActionButton label="Retry all now" icon="replay" run={retry} />}
     >
       <Loaded query={query}>
         {(rows) => (
@@ -121,20 +87,5 @@ export function JobsCard({ path, order, holdOnPark = false }: JobsProps): VNode 
         )}
       </Loaded>
     </Card>
-  );
-}
-
-function ParkButton({ path, id, holds }: { path: Named; id: string; holds: boolean }): VNode {
-  const park = async (): Promise<string> => {
-    const { count } = await dataOf(api.POST(`${JOBS}/park`, { params: { path, query: { id: [id] } } }));
-    return count > 0 ? `Parked event ${shortId(id)}` : `Event ${shortId(id)} was not parked, because it ran again`;
-  };
-  return (
-    <FormButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>
-      <p>
-        {path.name} stops retrying this event and {holds ? 'holds' : 'continues with'} the later ones. You can replay it
-        from the parked events.
-      </p>
-    </FormButton>
   );
 }

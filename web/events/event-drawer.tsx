@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import { curl } from '../api/curl.js';
 import type { StoredEvent } from '../api/types.js';
+import { EventJobsCard } from '../consumers/event-jobs-card.js';
 import { useQuery } from '../state/query.js';
 import { navigate, useRoute, withQuery } from '../state/route.js';
 import { Button } from '../ui/button.js';
@@ -39,6 +40,7 @@ function EventDetail({ path }: { path: { stream: string; id: string } }): VNode 
       {(event) => (
         <>
           <Summary stream={path.stream} event={event} />
+          <EventJobsCard path={path} />
           <Payload event={event} />
           {event.metadata && (
             <Card title="Metadata">

@@ -432,6 +432,70 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/streams/{stream}/groups/{name}/jobs/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["getJob"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/groups/{name}/jobs/{id}/cancel": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["cancelJob"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/groups/{name}/waiting": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["listWaitingJobs"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/events/{id}/jobs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["listEventJobs"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/streams/{stream}/webhooks": {
         parameters: {
             query?: never;
@@ -3028,6 +3092,25 @@ export interface operations {
                     }[];
                     release?: number[];
                     extend?: number[];
+                    events?: unknown[];
+                    conditions?: {
+                        glob?: string[];
+                        subtree?: string[];
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        after?: string;
+                    }[];
+                    idempotencyKey?: string;
                 };
             };
         };
@@ -3044,7 +3127,16 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": Record<string, never>;
+                    "application/json": {
+                        firstId?: string;
+                        lastId?: string;
+                        count?: number;
+                        term?: number;
+                        logIndex?: number;
+                        incarnation?: string;
+                        deadLetters?: number[];
+                        replicas?: number;
+                    };
                 };
             };
             default: components["responses"]["Failure"];
@@ -3207,10 +3299,10 @@ export interface operations {
                             id: string;
                             namespace: string;
                             type: string;
-                            state: "running" | "retrying" | "declined" | "waiting";
                             attempt: number;
                             lastError: string;
                             consumer: string;
+                            state: "running" | "retrying" | "declined" | "waiting";
                             key: string;
                             behind: number;
                             behindComplete: boolean;
@@ -3345,6 +3437,164 @@ export interface operations {
                 content: {
                     "application/json": {
                         count: number;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    getJob: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        id: string;
+                        namespace: string;
+                        type: string;
+                        attempt: number;
+                        lastError: string;
+                        consumer: string;
+                        state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                        nextTry?: string;
+                        reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                        copyId?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    cancelJob: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    listWaitingJobs: {
+        parameters: {
+            query?: {
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        jobs: {
+                            id: string;
+                            namespace: string;
+                            type: string;
+                            attempt: number;
+                            lastError: string;
+                            consumer: string;
+                            state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                            nextTry?: string;
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                            copyId?: string;
+                        }[];
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    listEventJobs: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            416: components["responses"]["PositionRemoved"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        jobs: {
+                            group: string;
+                            id: string;
+                            namespace: string;
+                            type: string;
+                            attempt: number;
+                            lastError: string;
+                            consumer: string;
+                            state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                            nextTry?: string;
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                            copyId?: string;
+                        }[];
                     };
                 };
             };

@@ -15,6 +15,7 @@ const PATHS = {
   logout: 'M10 4H4v16h6M10 12h11M17 8l4 4-4 4',
   menu: 'M4 6h16M4 12h16M4 18h16',
   plus: 'M12 5v14M5 12h14',
+  search: 'M11 4a7 7 0 1 0 0 14 7 7 0 0 0 0-14M16 16l5 5',
   close: 'm6 6 12 12M18 6 6 18',
   check: 'm5 13 4 4L19 7',
   copy: 'M9 9h11v11H9zM5 15H4V4h11v1',

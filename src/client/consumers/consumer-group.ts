@@ -1,4 +1,5 @@
 import { inspect } from 'node:util';
+import type { JobState } from '../../base/index.js';
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, patternsOf } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
@@ -18,7 +19,16 @@ import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import { createGroup, warnOfUnusedKeys } from './group-creation.js';
 import { type GroupInfo, infoOf } from './group-info.js';
-import { changeJobs, type GroupJob, type JobSelection, type JobsOptions, listJobs } from './group-jobs.js';
+import {
+  cancelJob,
+  changeJobs,
+  type GroupJob,
+  getJob,
+  type JobInfo,
+  type JobSelection,
+  type JobsOptions,
+  listJobs,
+} from './group-jobs.js';
 import {
   checkGroupChanges,
   checkGroupOptions,
@@ -199,6 +209,29 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async jobs(options: JobsOptions = {}): Promise<GroupJob[]> {
     return await listJobs(this.context, this.name, options);
+  }
+
+  /**
+   * Returns the state of any job by the id of its event. Rejects with NOT_FOUND if the consumer group does not select
+   * the event, or if retention has deleted it.
+   *
+   * @example
+   * const { state, attempt, lastError } = await client.group('ocr').job(id);
+   */
+  async job(id: string, options: CallOptions = {}): Promise<JobInfo> {
+    return await getJob(this.context, this.name, id, options);
+  }
+
+  /**
+   * Cancels a job in this consumer group, and returns the resulting state: `cancelled`, or `finished` if it is too
+   * late, or `scheduled` if it needs `cancelScheduled()`. A cancelled job is not delivered again, its handler's signal
+   * is aborted, and its response cannot be stored. Rejects like {@link job}.
+   *
+   * @example
+   * if ((await client.group('ocr').cancel(id)) === 'cancelled') console.log('no result will be stored');
+   */
+  async cancel(id: string, options: CallOptions = {}): Promise<JobState> {
+    return await cancelJob(this.context, this.name, id, options);
   }
 
   /** Retries failed and declined events at once, and returns their number. By default, all are retried. */

@@ -28,7 +28,7 @@ export interface ConsumerSessionEvents {
   /** Called before `joined`, and whenever the order may have changed. */
   ordered(settings: Pick<proto.GroupSettings, 'order' | 'orderBy' | 'rateLimit'>): void;
   delivered(deliveries: readonly Delivered[]): void;
-  expired(ids: readonly number[]): void;
+  expired(ids: readonly number[], reason: FlotillaError): void;
   erased(ids: readonly number[]): void;
   /** Called when the session ends, which ends all its leases. */
   closed(reason: FlotillaError): void;
@@ -85,6 +85,8 @@ export class ConsumerSession {
   private readonly batches = new Map<Verb, Batch>();
   /** The reasons for the deliveries in the batch of `decline`. */
   private readonly declineReasons = new Map<number, string>();
+  /** The most recently cancelled deliveries, whose acknowledgements may be in flight. */
+  private cancelled: readonly number[] = [];
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
   private failureDetector: FailureDetector | undefined;
   /** On the clock of the failure detector. */
@@ -291,8 +293,9 @@ export class ConsumerSession {
     append?: proto.AppendRequest,
   ): Promise<proto.Receipt | undefined> {
     const { receipt, failure } = await this.request({ answers, append });
-    if (failure !== undefined) throw failure;
-    return receipt;
+    if (failure === undefined) return receipt;
+    const isCancelled = failure.code === 'DELIVERY_EXPIRED' && this.cancelled.includes(answers[0]?.deliveryId ?? 0);
+    throw isCancelled ? jobCancelled() : failure;
   }
 
   private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents, group: string): void {
@@ -313,9 +316,10 @@ export class ConsumerSession {
     else if (response?.$case === 'settled') this.settled(response.value);
     else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
     else if (response?.$case === 'expired') {
-      const { deliveryIds, erasedIds } = response.value;
+      const { deliveryIds, erasedIds, cancelled } = response.value;
       if (erasedIds.length > 0) events.erased(erasedIds);
-      events.expired(deliveryIds);
+      if (cancelled) this.cancelled = [...deliveryIds, ...this.cancelled].slice(0, LIMITS.groupMemberEvents);
+      events.expired(deliveryIds, cancelled ? jobCancelled() : leaseExpired());
       // The leader sends nothing more until it receives a message from this consumer.
       this.probe();
     } else {
@@ -371,11 +375,15 @@ export class ConsumerSession {
     if (failure === undefined) return NO_FAILURES;
     if (this.tracksLeases || ids.length === 1 || failure.code !== 'DELIVERY_EXPIRED')
       return new Map(
-        expiredIds.length > 0 ? expiredIds.map((id) => [id, leaseExpired()]) : ids.map((id) => [id, failure]),
+        expiredIds.length > 0 ? expiredIds.map((id) => [id, this.expiryOf(id)]) : ids.map((id) => [id, failure]),
       );
     // An old node rejects the whole request if one lease has expired.
     const each = await Promise.all(ids.map((id) => this.sendBatch(verb, [id])));
     return new Map(each.flatMap((failures) => [...failures]));
+  }
+
+  private expiryOf(id: number): FlotillaError {
+    return this.cancelled.includes(id) ? jobCancelled() : leaseExpired();
   }
 
   private answersOf(verb: Verb, ids: readonly number[]): proto.Answer[] {
@@ -418,6 +426,10 @@ export class ConsumerSession {
 
 export function leaseExpired(): FlotillaError {
   return new FlotillaError('DELIVERY_EXPIRED', 'this consumer no longer holds the event, which will be redelivered');
+}
+
+export function jobCancelled(): FlotillaError {
+  return new FlotillaError('DELIVERY_EXPIRED', 'the job was cancelled', { reason: 'JOB_CANCELLED' });
 }
 
 export function connectionLost(cause?: FlotillaError): FlotillaError {

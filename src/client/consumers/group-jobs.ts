@@ -1,17 +1,15 @@
-import { JOB_REASONS, LIMITS } from '../../base/index.js';
+import { FlotillaError, JOB_REASONS, JOB_STATES, type JobState, LIMITS, LISTED_JOB_STATES } from '../../base/index.js';
 import { checkRestriction, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
+import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
 import { countOf } from '../read/bounds.js';
 
 const GROUP = proto.GroupServiceDefinition;
-
-/** The protocol encodes each value as its index plus one. */
-const STATES = ['running', 'retrying', 'declined', 'waiting'] as const;
 
 /** An event that is running, or that waits at the front of its ordering key. */
 export interface GroupJob {
@@ -23,7 +21,7 @@ export interface GroupJob {
    * `retrying`: the event failed, and is waiting for its backoff or for a consumer. `declined`: no connected consumer
    * has a definition for the event. `waiting`: it is postponed or throttled, or is parked and holds its key.
    */
-  readonly state: (typeof STATES)[number];
+  readonly state: (typeof LISTED_JOB_STATES)[number];
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /** Why the event last failed or was declined. Empty if that did not happen under the current leader. */
@@ -42,6 +40,17 @@ export interface GroupJob {
   readonly behindComplete: boolean;
 }
 
+/** The result of `group.job()`. */
+export interface JobInfo
+  extends Omit<GroupJob, 'state' | 'attempt' | 'nextTryAt' | 'key' | 'behind' | 'behindComplete'> {
+  /** A `waiting` job has not been delivered yet, or is postponed. */
+  readonly state: JobState;
+  /** The running attempt or the next one, a parked job's failed attempts, or 0 once it is cancelled or finished. */
+  readonly attempt: number;
+  /** The end of the backoff or postponement, or the delivery time of a scheduled job. */
+  readonly nextTryAt?: Date;
+}
+
 export interface JobsOptions extends CallOptions {
   /** The maximum number of jobs. Default and maximum: 1,000. */
   readonly limit?: number | undefined;
@@ -53,6 +62,8 @@ export interface JobSelection extends CallOptions {
 }
 
 const checkJobsOptions = optionsCheck<JobsOptions>({ limit: 'any', signal: 'signal' });
+/** An ignored `dryRun` or `ifWaiting` would cancel a job that the caller meant to keep. */
+const checkCancelOptions = optionsCheck<CallOptions>({ signal: 'signal' }, { refused: /./ });
 const checkSelection = optionsCheck<JobSelection>({ ids: 'any', signal: 'signal' }, { refused: /^(?:event)?ids?$/i });
 
 export async function listJobs(context: ClientContext, name: string, options: JobsOptions): Promise<GroupJob[]> {
@@ -63,14 +74,44 @@ export async function listJobs(context: ClientContext, name: string, options: Jo
 }
 
 function jobOf(job: proto.Job): GroupJob {
-  const { id, namespace, type, state, attempt, lastError, nextTryMs, consumer, key, behind, behindComplete } = job;
+  const { key, behind, behindComplete } = job;
+  return { ...infoOf(job), state: LISTED_JOB_STATES[job.state - 1] ?? 'running', key, behind, behindComplete };
+}
+
+function infoOf(job: proto.Job): JobInfo {
+  const { id, namespace, type, state, attempt, lastError, nextTryMs, consumer } = job;
   const reason = JOB_REASONS[job.reason - 1];
   return {
-    ...{ id, namespace, type, state: STATES[state - 1] ?? 'running', attempt, lastError },
+    ...{ id, namespace, type, state: stateOf(state), attempt, lastError, consumer },
     ...(nextTryMs > 0 && { nextTryAt: new Date(nextTryMs) }),
-    ...{ consumer, key, behind, behindComplete },
     ...(reason && { reason }),
   };
+}
+
+function stateOf(state: proto.JobState): JobState {
+  return JOB_STATES[state - 1] ?? 'waiting';
+}
+
+export async function getJob(context: ClientContext, name: string, id: string, options: CallOptions): Promise<JobInfo> {
+  checkText(id, 'id');
+  parseEventId(id, 'id');
+  const request = { stream: context.stream, name, id };
+  const { job } = await callWithRetry(context, GROUP, 'getJob', request, { signal: signalOf(options) });
+  if (job === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the job");
+  return infoOf(job);
+}
+
+export async function cancelJob(
+  context: ClientContext,
+  name: string,
+  id: string,
+  options: CallOptions,
+): Promise<JobState> {
+  checkText(id, 'id');
+  parseEventId(id, 'id');
+  const request = { stream: context.stream, name, id };
+  const signal = signalOf(options, checkCancelOptions);
+  return stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state);
 }
 
 /** Retries or parks the selected events, and resolves with the number of events affected. */

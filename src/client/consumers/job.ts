@@ -136,11 +136,12 @@ export class Job implements DeliveryActions {
   }
 
   /** Handles a failed settlement. Another settlement may be sent, unless the outcome of this one is unknown. */
-  rejected({ code, uncertain }: FlotillaError): void {
+  rejected(error: FlotillaError): void {
+    const { code, reason, uncertain } = error;
     this.hasLostLeader = uncertain || code === 'NOT_LEADER' || code === 'NO_LEADER' || code === 'SHUTTING_DOWN';
     this.lacksSpace = code === 'DISK_NEARLY_FULL';
     if (uncertain) return;
-    if (code === 'DELIVERY_EXPIRED') this.lose(leaseExpired());
+    if (code === 'DELIVERY_EXPIRED') this.lose(reason === 'JOB_CANCELLED' ? error : leaseExpired());
     this.answer = 'none';
     this.acknowledged = undefined;
   }

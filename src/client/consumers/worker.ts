@@ -7,7 +7,7 @@ import { onAbort, pause } from '../connection/signals.js';
 import type { EventForm } from '../produce/event-form.js';
 import { traceDelivery } from '../tracing/process-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
-import { ConsumerSession, connectionLost, type Failures, leaseExpired } from './consumer-session.js';
+import { ConsumerSession, connectionLost, type Failures } from './consumer-session.js';
 import { type DeclineCause, DeclineWarning } from './decline-warning.js';
 import { Delivery } from './delivery.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
@@ -137,7 +137,7 @@ export class Worker<Out, In> {
           this.jobs.joined(session);
         },
         delivered: (deliveries) => this.jobs.add(deliveries, session),
-        expired: (ids) => this.jobs.lose(leaseExpired(), new Set(ids)),
+        expired: (ids, reason) => this.jobs.lose(reason, new Set(ids)),
         erased: (ids) => this.jobs.releaseUnstarted(new Set(ids)),
         closed: (reason) => this.jobs.lose(connectionLost(reason)),
       });
@@ -242,6 +242,7 @@ export class Worker<Out, In> {
   }
 
   private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
+    if (job.lost?.reason === 'JOB_CANCELLED') return;
     const isUnknown = error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION';
     if (isUnknown) job.reportStart();
     if (isUnknown && this.decline(job, 'unreadable', describe(error))) {

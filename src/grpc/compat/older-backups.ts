@@ -2,7 +2,7 @@
  * The backup command of an earlier release parses the log that it copies. Since cluster version 5, two features of
  * 0.2.0 are stored in a form that 0.2.0 cannot parse: aggregate snapshots, and the idempotency keys of HTTP appends.
  */
-import { FlotillaError, LIMITS, VERSION_4, VERSION_5, VERSION_6, VERSION_7 } from '../../base/index.js';
+import { FlotillaError, LIMITS, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8 } from '../../base/index.js';
 import { hasOccurrences, someBodyIn } from '../../event/index.js';
 import { traitsOf } from '../../machine/index.js';
 import { importStepsIn, stateWithoutKeys, versionRequiredByRecord } from '../../machine/stream/index.js';
@@ -42,8 +42,8 @@ function readableRecord(bytes: Uint8Array, version: number): Uint8Array {
   const isDated = kind === 'events' && someBodyIn(record.payload, hasOccurrences);
   const since = isDated ? FEATURES.occurrenceTimes.version : traitsOf(kind).since;
   const ofImport = kind === 'events' && importStepsIn(record.payload) ? FEATURES.imports.version : 0;
-  const ofRetention = kind === 'settings' || kind === 'log-begin' ? versionRequiredByRecord(record) : 0;
-  const needed = Math.max(since, ofImport, ofRetention, purgedBy === undefined ? 0 : FEATURES.erasure.version);
+  const ofJobs = versionRequiredByRecord(record) === VERSION_8 ? VERSION_8 : 0;
+  const needed = Math.max(since, ofImport, ofJobs, purgedBy === undefined ? 0 : FEATURES.erasure.version);
   if (needed <= version) return bytes;
   // The payload keeps its account, so a restored stream still ignores the snapshots of revoked accounts.
   if (kind === 'attributed-snapshot' && purgedBy === undefined) return withKind(record, 'aggregate-snapshot');

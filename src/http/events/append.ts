@@ -24,6 +24,7 @@ import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type Sent
 import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
+import type { ValueOf } from '../openapi/schema.js';
 import { checkValue, type Schema, type Warn } from '../openapi/schema.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
@@ -52,6 +53,8 @@ export const CONDITION = {
   // Programs that mirror the gRPC message send both lists. A wider condition can only fail more often, and visibly.
   emptyTermOf: (terms) => ('globs' in terms && 'types' in terms ? undefined : emptyTermOf(terms)),
 } as const satisfies Schema;
+
+export const CONDITIONS = { type: 'array', items: CONDITION } as const satisfies Schema;
 
 export interface AppendQuery {
   readonly atomic?: boolean;
@@ -164,14 +167,16 @@ export function conditionsIn(headers: IncomingHttpHeaders, warn?: Warn): Conditi
   }
   const repeated = repeatedKey(list);
   if (repeated !== undefined) throw invalidArgument(`append-condition: duplicate key ${excerpt(repeated)}`);
-  return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition', warn).map(
-    ({ glob = [], globs = [], subtree, after, ...terms }, at) => ({
-      globs: [...glob, ...globs],
-      ...terms,
-      ...(subtree && { subtrees: [...subtree, ...(terms.subtrees ?? [])] }),
-      after: after === undefined ? undefined : parseEventId(after, `append-condition[${at}].after`),
-    }),
-  );
+  return conditionsOf(checkValue(CONDITIONS, values, 'append-condition', warn), 'append-condition');
+}
+
+export function conditionsOf(given: ValueOf<typeof CONDITIONS>, field: string): ConditionTerms[] {
+  return given.map(({ glob = [], globs = [], subtree, after, ...terms }, at) => ({
+    globs: [...glob, ...globs],
+    ...terms,
+    ...(subtree && { subtrees: [...subtree, ...(terms.subtrees ?? [])] }),
+    after: after === undefined ? undefined : parseEventId(after, `${field}[${at}].after`),
+  }));
 }
 
 /**

@@ -4,6 +4,8 @@ import {
   GROUP_ORDERS,
   GROUP_SETTING_NAMES,
   JOB_REASONS,
+  JOB_STATES,
+  LISTED_JOB_STATES,
   mapSettings,
   PROJECTION_STATES,
   RECURRING_PAUSES,
@@ -88,6 +90,8 @@ export const RECEIPT = object(
     replicas: count('number of replicas that had fsynced the batch when it was committed'),
   },
 );
+/** Empty unless the acknowledgement has events. */
+export const ACKNOWLEDGED = object({}, RECEIPT.properties);
 export const PUBLISHED = object({ nodes: count('number of nodes with a subscriber for the non-durable events') });
 export const APPENDED = {
   anyOf: [RECEIPT, PUBLISHED],
@@ -273,22 +277,32 @@ export const GROUP = object(
 export const GROUPS = page('groups', GROUP);
 export const DELIVERY = object({ deliveryId: COUNT, attempt: COUNT, event: EVENT });
 export const DELIVERIES = object({ deliveries: listOf(DELIVERY) });
+const JOB_KEYS = {
+  id: ID,
+  namespace: TEXT,
+  type: TEXT,
+  attempt: count('number of the running attempt, or of the next one'),
+  lastError: text('why the event last failed or was declined under the current leader'),
+  consumer: text('name or address of the consumer that holds the event'),
+};
+const JOB_WAIT = { nextTry: TIME, reason: { type: 'string', enum: JOB_REASONS } } as const;
+const JOB_STATE = { type: 'string', enum: JOB_STATES } as const;
 export const JOB = object(
   {
-    id: ID,
-    namespace: TEXT,
-    type: TEXT,
-    state: { type: 'string', enum: ['running', 'retrying', 'declined', 'waiting'] },
-    attempt: count('number of the running attempt, or of the next one'),
-    lastError: text('why the event last failed or was declined under the current leader'),
-    consumer: text('name or address of the consumer that holds the event'),
+    ...JOB_KEYS,
+    state: { type: 'string', enum: LISTED_JOB_STATES },
     key: text('ordering key; empty with the orders all and none'),
     behind: count('unsettled events that wait for this job; a lower bound unless behindComplete'),
     behindComplete: FLAG,
   },
-  { nextTry: TIME, reason: { type: 'string', enum: JOB_REASONS } },
+  JOB_WAIT,
 );
 export const JOBS = object({ jobs: listOf(JOB) });
+const JOB_DETAILS = { ...JOB_WAIT, copyId: text("the id of a parked job's copy, which selects it for a replay") };
+export const JOB_INFO = object({ ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS);
+export const WAITING_JOBS = object({ jobs: listOf(JOB_INFO) });
+export const EVENT_JOBS = object({ jobs: listOf(object({ group: TEXT, ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS)) });
+export const CANCELLATION = object({ state: JOB_STATE });
 export const CHANGED_JOBS = object({ count: COUNT });
 export const PARKED_EVENT = object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME });
 export const PARKED = page('parked', PARKED_EVENT);

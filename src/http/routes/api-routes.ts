@@ -13,7 +13,7 @@ import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { identityRoutes } from './identity-routes.js';
 import { importRoutes } from './import-routes.js';
-import { jobRoutes } from './job-routes.js';
+import { jobRoutes, singleJobRoutes } from './job-routes.js';
 import { namespaceTreeRoutes } from './namespace-tree-routes.js';
 import { projectionRoutes } from './projection-routes.js';
 import { recurringRoutes } from './recurring-routes.js';
@@ -33,6 +33,7 @@ const ROUTES = [
   channelRoutes,
   groupRoutes,
   jobRoutes,
+  singleJobRoutes,
   webhookRoutes,
   projectionRoutes,
   scheduleRoutes,

@@ -1,5 +1,9 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import { checkIdempotencyKey } from '../../event/index.js';
+import type { JobResponse } from '../../service/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
-import { eventToJson } from '../../wire/index.js';
+import { elementTexts, eventToJson, sentEventFromJson, valueText } from '../../wire/index.js';
+import { CONDITIONS, conditionsOf } from '../events/append.js';
 import { DELIVERY } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
@@ -44,6 +48,13 @@ export const ANSWERS = {
     },
     release: { type: 'array', items: DELIVERY_ID, description: 'return events without using up an attempt' },
     extend: { type: 'array', items: DELIVERY_ID },
+    events: {
+      type: 'array',
+      items: {},
+      description: 'events to append atomically with one acknowledgement; their parent defaults to the delivered event',
+    },
+    conditions: { ...CONDITIONS, description: 'reject the events and the acknowledgement if a matching event exists' },
+    idempotencyKey: { type: 'string', description: 'with events: a retry with this key returns the first receipt' },
   },
 } as const satisfies Schema;
 
@@ -66,4 +77,28 @@ export function settlementOf({
     ...park.map(({ deliveryId: id, reason: parkedFor }) => ({ id, parkedFor })),
   ];
   return { acknowledged, refused, extended };
+}
+
+/** Undefined unless the answers have events. They are taken from `text`, because `JSON.parse` rounds numbers. */
+export function responseOf(answers: ValueOf<typeof ANSWERS>, text: string): JobResponse | undefined {
+  const { events, conditions = [], idempotencyKey } = answers;
+  if (events === undefined && conditions.length > 0) throw invalidArgument('conditions: require events');
+  if (events === undefined) return undefined;
+  const { acknowledged, refused, extended } = settlementOf(answers);
+  const [deliveryId] = acknowledged;
+  if (deliveryId === undefined || acknowledged.length + refused.length + extended.length > 1)
+    throw invalidArgument('events: require exactly one delivery in acknowledge, and no other answers');
+  if (events.length > LIMITS.httpBatchEvents)
+    throw invalidArgument(`events: exceeds the limit of ${LIMITS.httpBatchEvents} events per HTTP batch`);
+  const sent = elementTexts(valueText(text, 'events') ?? '[]').map((each, at) =>
+    sentEventFromJson(each, `events[${at}]`),
+  );
+  if (sent.some(({ isDurable }) => !isDurable)) throw invalidArgument('events: a response must be durable');
+  if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey, 'idempotencyKey');
+  return {
+    deliveryId,
+    events: sent.map(({ event }) => event),
+    conditions: conditionsOf(conditions, 'conditions'),
+    ...(idempotencyKey !== undefined && { idempotencyKey }),
+  };
 }

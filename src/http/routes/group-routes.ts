@@ -3,8 +3,11 @@ import type { ParkedEvent } from '../../event/index.js';
 import { emptyTermOf, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
 import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
+import type { JobResponse } from '../../service/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
-import { eventToJson } from '../../wire/index.js';
+import { decodeHeader, eventToJson } from '../../wire/index.js';
+import { receiptToJson } from '../events/append.js';
+import { asHeaderText, warningsIn } from '../events/definition-warnings.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
 import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
@@ -12,7 +15,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { ANSWERS, deliveryToJson, LONG_DELAY_WARNING, settlementOf } from './deliveries.js';
+import { ANSWERS, deliveryToJson, LONG_DELAY_WARNING, responseOf, settlementOf } from './deliveries.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created, withWarning } from './typed-response.js';
@@ -283,16 +286,36 @@ function consumerRoutes(groups: Service['groups']): Route[] {
       OPERATIONS.consume,
       {
         id: 'acknowledge',
-        summary: 'Acknowledge, retry, postpone, park, release or extend deliveries',
+        summary: 'Acknowledge, retry, postpone, park, release or extend deliveries, or respond to one with events',
+        response: responses.ACKNOWLEDGED,
         body: { [JSON_TYPE]: ANSWERS },
       },
-      async ({ caller, names, body, warn }) => {
-        const onLongDelay = (): void => warn(LONG_DELAY_WARNING);
-        await groups.settle(caller, { ...names, ...settlementOf(await body.json(ANSWERS)), onLongDelay });
-        return {};
+      async ({ caller, names, headers, body, warn }) => {
+        const { value, text } = await body.jsonWithText(ANSWERS, LIMITS.httpEventBytes);
+        const response = responseOf(value, text);
+        if (response === undefined) {
+          await groups.settle(caller, {
+            ...names,
+            ...settlementOf(value),
+            onLongDelay: () => warn(LONG_DELAY_WARNING),
+          });
+          return {};
+        }
+        const receipt = await groups.respond(caller, { ...names, response: withKeyHeader(response, headers) });
+        for (const warning of warningsIn(receipt)) warn(asHeaderText(warning));
+        return receiptToJson(receipt);
       },
     ),
   ];
+}
+
+/** A caller that knows the route for appends may send its header, which must not be ignored. */
+function withKeyHeader(response: JobResponse, headers: Request['headers']): JobResponse {
+  const key = headers['idempotency-key'];
+  if (key === undefined) return response;
+  if (response.idempotencyKey !== undefined)
+    throw invalidArgument('idempotencyKey: is also in the header Idempotency-Key; specify it once');
+  return { ...response, idempotencyKey: decodeHeader(String(key)) };
 }
 
 const PULLED_EVENTS = 100;

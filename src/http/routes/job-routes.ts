@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
-import type { Job } from '../../stream/index.js';
+import type { Job, JobInfo } from '../../stream/index.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import { apiRoute } from './api-route.js';
@@ -10,6 +10,9 @@ import type { Route } from './route.js';
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 const MISSED = '/v1/streams/{stream}/groups/{name}/missed';
 const IDS = { type: 'array', items: { type: 'string' } } as const;
+const LIMIT = {
+  limit: { type: 'integer', minimum: 1, maximum: LIMITS.listedJobs, description: 'maximum number of jobs' },
+} as const;
 
 export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Service): Route[] {
   return [
@@ -20,9 +23,7 @@ export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Servic
       {
         summary: 'List running, retrying, declined and waiting events, failures first',
         response: responses.JOBS,
-        query: {
-          limit: { type: 'integer', minimum: 1, maximum: LIMITS.listedJobs, description: 'maximum number of jobs' },
-        },
+        query: LIMIT,
       },
       async ({ caller, names }, { limit }) => ({ jobs: (await jobs.list(caller, { ...names, limit })).map(jobToJson) }),
     ),
@@ -71,10 +72,58 @@ export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Servic
   ];
 }
 
-function jobToJson(job: Job): Json<typeof responses.JOB> {
-  const { id, namespace, type, state, attempt, lastError, consumer, nextTryMs } = job;
+/** The console's two routes have no gRPC method, so they are recorded as the calls that they resemble. */
+export function singleJobRoutes({ groups: { jobs } }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      `${JOBS}/{id}`,
+      OPERATIONS.getJob,
+      { summary: "Get the state of any job by its event's id", response: responses.JOB_INFO },
+      async ({ caller, names }) => infoToJson(await jobs.get(caller, names)),
+    ),
+    apiRoute(
+      'POST',
+      `${JOBS}/{id}/cancel`,
+      OPERATIONS.cancelJob,
+      { summary: 'Cancel a job, unless it is finished or scheduled', response: responses.CANCELLATION },
+      async ({ caller, names }) => ({ state: await jobs.cancel(caller, names) }),
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/groups/{name}/waiting',
+      OPERATIONS.listJobs,
+      {
+        id: 'listWaitingJobs',
+        summary: 'List the oldest jobs that have not been delivered yet',
+        response: responses.WAITING_JOBS,
+        query: LIMIT,
+      },
+      async ({ caller, names }, { limit }) => ({
+        jobs: (await jobs.waiting(caller, { ...names, limit })).map(infoToJson),
+      }),
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/events/{id}/jobs',
+      OPERATIONS.getJob,
+      { id: 'listEventJobs', summary: "List an event's job in each consumer group", response: responses.EVENT_JOBS },
+      async ({ caller, names }) => ({
+        jobs: (await jobs.ofEvent(caller, names)).map(({ group, ...job }) => ({ group, ...infoToJson(job) })),
+      }),
+    ),
+  ];
+}
+
+function infoToJson(job: JobInfo): Json<typeof responses.JOB_INFO> {
+  const { id, namespace, type, state, attempt, lastError, consumer, nextTryMs, reason, copyId } = job;
   const nextTry = nextTryMs > 0 ? new Date(nextTryMs).toISOString() : undefined;
-  const { reason, key = '', behind = 0, behindComplete = false } = job;
-  const waiting = { nextTry, reason, key, behind, behindComplete };
-  return jsonOf(responses.JOB, { id, namespace, type, state, attempt, lastError, consumer, ...waiting });
+  const details = { nextTry, reason, copyId };
+  return jsonOf(responses.JOB_INFO, { id, namespace, type, state, attempt, lastError, consumer, ...details });
+}
+
+function jobToJson(job: Job): Json<typeof responses.JOB> {
+  const { state, key = '', behind = 0, behindComplete = false } = job;
+  const { copyId: _, ...info } = infoToJson(job);
+  return jsonOf(responses.JOB, { ...info, state, key, behind, behindComplete });
 }

@@ -58,9 +58,12 @@ export class RequestBody {
     return (await this.jsonWithText(schema)).value;
   }
 
-  async jsonWithText<S extends Schema>(schema: S): Promise<{ readonly value: ValueOf<S>; readonly text: string }> {
+  async jsonWithText<S extends Schema>(
+    schema: S,
+    bytesMax?: number,
+  ): Promise<{ readonly value: ValueOf<S>; readonly text: string }> {
     this.typeAmong([JSON_TYPE]);
-    const text = await this.text();
+    const text = await this.text(bytesMax);
     let value: unknown;
     try {
       value = JSON.parse(text);
@@ -90,9 +93,9 @@ export class RequestBody {
     return Number(headers['content-length'] ?? 0) === 0 && headers['transfer-encoding'] === undefined;
   }
 
-  private async text(): Promise<string> {
+  private async text(bytesMax: number = LIMITS.httpSettingsBytes): Promise<string> {
     const pending = new PendingText();
-    for await (const piece of this.pieces(LIMITS.httpSettingsBytes)) pending.add(piece);
+    for await (const piece of this.pieces(bytesMax)) pending.add(piece);
     return decodeText(pending.bytes, BODY);
   }
 

@@ -10,16 +10,15 @@ import {
 import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
-import { contentOf, receiptToJson } from '../events/append.js';
-import { warningsIn } from '../events/definition-warnings.js';
+import { contentOf } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
-import { ANSWERS, settlementOf } from '../routes/deliveries.js';
+import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.js';
 import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
 import type { JsonSocket } from './json-socket.js';
-import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
+import { GroupSubscription, receiptMessage, type Subscription, TailSubscription } from './subscriptions.js';
 
 const TEXT = { type: 'string' } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;
@@ -146,7 +145,8 @@ export class SocketSession {
         return await this.publish(check(op), text);
       case 'ack': {
         const { id, ref = '', count = 0, stop = false, ...answers } = check(op);
-        await this.find(id).of.answer({ ref, count, cancelsCredit: stop, ...settlementOf(answers) });
+        const response = responseOf(answers, text);
+        await this.find(id).of.answer({ ref, count, response, cancelsCredit: stop, ...settlementOf(answers) });
         return;
       }
       default:
@@ -163,8 +163,7 @@ export class SocketSession {
     const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
       if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
       const receipt = await service.events.append(this.caller, { stream, content, checksLabels: true });
-      const warnings = warningsIn(receipt);
-      return { ...receiptToJson(receipt), ...(warnings.length > 0 && { warning: warnings.join('\n') }) };
+      return receiptMessage(receipt);
     });
     await socket.send({ op: 'published', ref, ...outcome });
   }

@@ -1,8 +1,10 @@
 import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
 import { type Event, formatEventId } from '../../event/index.js';
-import type { MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.js';
+import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Receipt, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
+import { receiptToJson } from '../events/append.js';
+import { warningsIn } from '../events/definition-warnings.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
 import { deliveryToJson, LONG_DELAY_WARNING } from '../routes/deliveries.js';
@@ -14,6 +16,7 @@ export interface AckMessage extends Omit<Settlement, 'batch'> {
   readonly count: number;
   /** A correlation id that is echoed in the response. */
   readonly ref: string;
+  readonly response?: JobResponse | undefined;
 }
 
 /** A subscription on a WebSocket. */
@@ -139,19 +142,22 @@ export class GroupSubscription implements Subscription {
     });
   }
 
-  answer({ count, ref: requestId, acknowledged, refused, extended, cancelsCredit = false }: AckMessage): unknown {
+  answer(message: AckMessage): unknown {
+    const { count, ref: requestId, acknowledged, refused, extended, response, cancelsCredit = false } = message;
     const credit = acknowledged.length + refused.length;
     this.isStopping ||= cancelsCredit;
     if (count > 0 || (credit + extended.length === 0 && !cancelsCredit))
       throw invalidArgument(
         'acknowledge: specify at least one of acknowledge, retry, postpone, park, release or extend',
       );
+    if (response !== undefined && cancelsCredit) throw invalidArgument('stop: cannot be combined with events');
     const settlement = {
       requestId,
       acknowledged,
       refused,
       extended,
       batch: undefined,
+      ...(response && { response }),
       ...(cancelsCredit && { cancelsCredit }),
     };
     return this.sendRequest({ settlement, credit: this.isStopping ? 0 : credit });
@@ -176,8 +182,14 @@ export class GroupSubscription implements Subscription {
               op: 'acked',
               id,
               ref: answer.requestId,
+              ...(answer.outcome && receiptMessage(answer.outcome)),
               ...(answer.hasLongDelay && { warning: LONG_DELAY_WARNING }),
             });
     }
   }
+}
+
+export function receiptMessage(receipt: Receipt): object {
+  const warnings = warningsIn(receipt);
+  return { ...receiptToJson(receipt), ...(warnings.length > 0 && { warning: warnings.join('\n') }) };
 }

@@ -154,7 +154,7 @@ interface SettingsContent extends StreamSettings {
 export interface LogBeginContent extends LogBegin {
   /** The number of pending scheduled events that this record removes. Only release 0.2.0 writes this field. */
   readonly scheduled?: number;
-  /** No consumer group has an unfinished event among the removed ones before this counter. Requires cluster version 8. */
+  /** No removed event before this counter is unfinished in any consumer group. Requires cluster version 8. */
   readonly finishedBefore?: number | undefined;
 }
 

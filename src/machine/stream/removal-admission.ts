@@ -2,7 +2,7 @@ import { FlotillaError, type LogIndex, type Term } from '../../base/index.js';
 import type { Decision } from '../state-machine.js';
 import type { LogBeginCommand, StreamCommand } from './commands.js';
 
-/** Rejects a removal if the settings or consumer groups that it was based on have changed, even if that is unapplied. */
+/** Rejects a removal if the settings or consumer groups have changed since its search, even in the log's tail. */
 export class RemovalAdmission {
   private settingsIndex = 0;
   private groupsIndex = 0;

@@ -36,6 +36,7 @@ export function versionRequiredByRecord(
   const { kind, payload } = record;
   if (kind === 'settings' && decodeSettings(payload).changes.keepUnfinished !== undefined) return VERSION_8;
   if (kind === 'log-begin' && decodeLogBegin(payload).finishedBefore !== undefined) return VERSION_8;
+  if (kind === 'events' && progressIn(payload).some((body) => decodeProgress(body).cancelled)) return VERSION_8;
   if (kind === 'tag-links' || (kind === 'events' && someBodyIn(payload, hasOccurrences))) return VERSION_6;
   if (kind === 'events' && importStepsIn(payload) !== undefined) return VERSION_6;
   if (kind === 'recurring') return VERSION_6;
@@ -54,7 +55,7 @@ export function versionRequiredByRecord(
 /** The lowest cluster version that can load the state in a checkpoint. */
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
-  if (machine.settings?.keepUnfinished) return VERSION_8;
+  if (machine.settings?.keepUnfinished || groups.all().some(({ cancelled }) => cancelled)) return VERSION_8;
   if (Number.isFinite(machine.erasesErrorsFrom)) return VERSION_7;
   if (machine.ancestry.counterGaps.length > 0) return VERSION_6;
   if (machine.links !== undefined || machine.imports.length > 0) return VERSION_6;

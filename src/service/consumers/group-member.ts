@@ -38,6 +38,7 @@ import {
 import { infoOf, requireOpenGroup } from './group-info.js';
 import { isVisible, requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
+import { respond } from './responses.js';
 
 /** The bidirectional call between a consumer and this node. */
 export interface MemberStream {
@@ -148,8 +149,10 @@ export class MemberSession {
     if (this.joined === undefined) throw invalidArgument('join: must be the first message');
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
-    if (settlement === undefined || settlement.refused.length === 0) return this.submit(request);
-    const activation = this.options.dispatcher.awaitVersion(OPERATIONS.settle, settlement);
+    if (settlement === undefined || (settlement.refused.length === 0 && settlement.response === undefined))
+      return this.submit(request);
+    const operation = settlement.response === undefined ? OPERATIONS.settle : OPERATIONS.respond;
+    const activation = this.options.dispatcher.awaitVersion(operation, settlement);
     if (activation === undefined) return this.submit(request);
     return activation.then(
       () => this.submit(request),
@@ -211,6 +214,7 @@ export class MemberSession {
         kind: 'tracking',
         expired: (ids) => void this.send({ kind: 'expired', ids }),
         erased: (erasedIds) => void this.send({ kind: 'expired', ids: [], erasedIds }),
+        cancelled: (id) => void this.send({ kind: 'expired', ids: [id], isCancelled: true }),
         changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
         full: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs, isFull: true }),
         skipped: (ackTimeoutMs, skipped) => void this.send({ kind: 'changed', ackTimeoutMs, skipped }),
@@ -272,9 +276,10 @@ export class MemberSession {
 
   private async settleHere(
     { stream, name, handle }: { readonly stream: Stream; readonly name: string; readonly handle: ConsumerHandle },
-    { requestId: _, batch, ...settlement }: NumberedSettlement,
+    { requestId: _, batch, response, ...settlement }: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { admission, caller } = this.options;
+    if (response !== undefined) return await respond({ admission, caller, stream, streamName: name, handle }, response);
     if (batch === undefined) {
       await handle.settle(settlement);
       return undefined;
@@ -342,7 +347,10 @@ export class MemberSession {
     try {
       if (settlement.batch !== undefined) countEvents(this.options.caller, settlement.batch.content);
       const batch = settlement.batch && this.options.admission.toRelayed(settlement.batch);
-      return send({ settlement: { ...settlement, batch }, credit }, batch?.content.packed.body.byteLength);
+      const response = settlement.response && ({ kind: 'events', events: settlement.response.events } as const);
+      if (response !== undefined) countEvents(this.options.caller, response);
+      const { body } = batch?.content.packed ?? (response && this.options.admission.check(response)) ?? {};
+      return send({ settlement: { ...settlement, batch }, credit }, body?.byteLength);
     } catch (error) {
       void this.settled(settlement, () => Promise.reject(error));
       return grant();

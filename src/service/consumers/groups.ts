@@ -5,7 +5,7 @@ import { OPERATIONS } from '../../operations/index.js';
 import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
 import { ANY_GROUP, authorize } from '../auth/authorize.js';
 import { originOf } from '../auth/filter-origin.js';
-import type { AppendAdmission } from '../produce/append-admission.js';
+import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { type OnSubscribed, observeConsumer } from '../read/subscriptions.js';
 import {
@@ -34,6 +34,7 @@ import { MemberSession, type MemberStream, relayedMember } from './group-member.
 import { filterWithin, isListedFor, requireAccess } from './group-scope.js';
 import { JobUseCases } from './jobs.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
+import { type JobResponse, respond } from './responses.js';
 
 /** Absent settings are unchanged. */
 export interface GroupChanges extends GroupName {
@@ -82,6 +83,8 @@ export class GroupUseCases {
   readonly pull: Call<GroupName & PullLimits, readonly Delivery[]>;
   /** Rejects with `ExpiredDeliveries` if some deliveries had already expired. The others are still settled. */
   readonly settle: Call<GroupName & Omit<Settlement, 'batch'>, void>;
+  /** Acknowledges a pulled delivery and appends events, atomically. */
+  readonly respond: Call<GroupName & { readonly response: JobResponse }, Receipt>;
   /** Redelivers parked events to their consumer group, oldest first, and returns their number. */
   readonly replay: Call<UnparkRequest, number>;
   /** Discards parked events without redelivering them. */
@@ -114,6 +117,9 @@ export class GroupUseCases {
       if (!('hasLongDelay' in result)) throw new ExpiredDeliveries(result);
       onLongDelay?.();
     };
+    this.respond = dispatcher.register(OPERATIONS.respond, (context, { name, response }) =>
+      options.admission.track(respondToPull(options.admission, context, name, response)),
+    );
     const unparking = (isReplay: boolean) => (context: StreamContext, request: UnparkRequest) =>
       readResources.admit(() =>
         unpark(
@@ -241,10 +247,23 @@ async function settle(
     if (returnsLongDelay) result = { hasLongDelay: true };
   };
   try {
-    await stream.consumers.settle(name, { acknowledged, refused, extended, onLongDelay });
+    await (await stream.consumers.pulled(name)).settle({ acknowledged, refused, extended, onLongDelay });
     return result;
   } catch (error) {
     if (returnsExpired && error instanceof ExpiredDeliveries) return error.ids;
     throw error;
   }
+}
+
+async function respondToPull(
+  admission: AppendAdmission,
+  context: StreamContext,
+  name: string,
+  response: JobResponse,
+): Promise<Receipt> {
+  const { stream } = context;
+  admission.requireOpen();
+  requireAccess(stream, name, context);
+  requireOpenGroup(stream, name);
+  return await respond({ admission, handle: await stream.consumers.pulled(name), ...context }, response);
 }

@@ -1,11 +1,12 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.js';
 import { type EventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { Job } from '../../stream/index.js';
+import type { Job, JobInfo } from '../../stream/index.js';
+import { namespacesFor, uncounted } from '../auth/authorize.js';
 import { countOf } from '../read/read-request.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import type { GroupName } from './group-info.js';
-import { requireAccess } from './group-scope.js';
+import { isListedFor, requireAccess } from './group-scope.js';
 
 export interface JobsRequest extends GroupName {
   /** Absent or 0 selects the maximum. */
@@ -17,7 +18,16 @@ export interface JobSelection extends GroupName {
   readonly ids: readonly string[];
 }
 
-/** Lists, retries and parks the events that a consumer group or webhook has delivered and not yet settled. */
+export interface JobRequest extends GroupName {
+  /** An event id. */
+  readonly id: string;
+}
+
+export interface EventJob extends JobInfo {
+  readonly group: string;
+}
+
+/** Inspects and manages the jobs of a consumer group or webhook. */
 export class JobUseCases {
   /** Lists failed and declined events first. */
   readonly list: Call<JobsRequest, readonly Job[]>;
@@ -25,6 +35,13 @@ export class JobUseCases {
   readonly retry: Call<JobSelection, number>;
   /** Parks the selected events if they are retrying or declined, and returns their number. */
   readonly park: Call<JobSelection, number>;
+  /** Rejects with the same NOT_FOUND whether the job does not exist or is hidden from the caller, as does `cancel`. */
+  readonly get: Call<JobRequest, JobInfo>;
+  readonly cancel: Call<JobRequest, JobState>;
+  /** Lists the oldest jobs that have not been delivered yet. */
+  readonly waiting: Call<JobsRequest, readonly JobInfo[]>;
+  /** Lists an event's job in each consumer group that the caller may list. */
+  readonly ofEvent: Call<Omit<JobRequest, 'name'>, readonly EventJob[]>;
 
   constructor(dispatcher: Dispatcher) {
     this.list = dispatcher.register(OPERATIONS.listJobs, (context, { name, limit }: JobsRequest) => {
@@ -38,7 +55,44 @@ export class JobUseCases {
       if (ids.length === 0) throw invalidArgument('ids: specify the events to park');
       return context.stream.consumers.parkNow(name, idsOf(ids), visibleTo(context, name));
     });
+    this.get = dispatcher.register(OPERATIONS.getJob, async (context, request: JobRequest) => {
+      const [{ name, id }, { single }] = [request, context.stream.consumers];
+      return (await single.get(name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
+    });
+    this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: JobRequest) => {
+      const [{ name, id }, { single }] = [request, context.stream.consumers];
+      return (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
+    });
+    this.waiting = dispatcher.register(OPERATIONS.listWaitingJobs, (context, { name, limit }: JobsRequest) => {
+      const count = Math.min(countOf(limit, 'limit'), LIMITS.listedJobs);
+      return context.stream.consumers.single.waiting(name, count, visibleTo(context, name));
+    });
+    this.ofEvent = dispatcher.register(OPERATIONS.listEventJobs, jobsOfEvent);
   }
+}
+
+function unknownJob({ name, id }: JobRequest): never {
+  throw new FlotillaError(
+    'NOT_FOUND',
+    `consumer group "${name}" has no job ${id}: it does not select that event, or no such event is retained`,
+  );
+}
+
+async function jobsOfEvent(
+  { stream, streamName, caller }: StreamContext,
+  request: Omit<JobRequest, 'name'>,
+): Promise<EventJob[]> {
+  const id = parseEventId(request.id, 'id');
+  const jobs: EventJob[] = [];
+  for (const group of stream.state.groups.all()) {
+    const { name, webhook } = group;
+    if (stream.slices.isDue) await stream.slices.next();
+    if (!isListedFor(caller, streamName, group) || stream.state.groups.get(name) === undefined) continue;
+    const scope = namespacesFor(uncounted(caller), 'read', streamName, webhook === undefined ? name : undefined);
+    const job = await stream.consumers.single.get(name, id, ({ namespace }) => scope?.matches(namespace) ?? true);
+    if (job !== undefined) jobs.push({ group: name, ...job });
+  }
+  return jobs;
 }
 
 /** A replayed or running event can lie outside the consumer group's current filter, so each one is checked. */

@@ -3,10 +3,13 @@ import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
 import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';
+import type { JobResponse } from './responses.js';
 
 export type NumberedSettlement = Omit<Settlement, 'batch'> & {
   readonly requestId: string;
   readonly batch: NewBatch | undefined;
+  /** Replaces all other answers. Requires cluster version 8. */
+  readonly response?: JobResponse;
 };
 
 export interface JoinRequest {
@@ -48,6 +51,7 @@ export type MemberAnswer =
       readonly ids: readonly number[];
       /** Not a separate kind, because an older node that relays the session would reject that. */
       readonly erasedIds?: readonly number[];
+      readonly isCancelled?: true;
     }
   | {
       readonly kind: 'changed';

@@ -265,6 +265,11 @@ export class AppendAdmission {
     return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, key, body, conditions };
   }
 
+  /** Applies {@link checkBatch} with this node's limits. */
+  check(content: BatchContent): PackedBody {
+    return checkBatch(content, this.limits);
+  }
+
   /** Throws TOO_MANY_REQUESTS if the node is overloaded. A retry of a committed batch still gets its receipt. */
   requireRoom(stream: Stream, { stamp }: NewBatch): void {
     if (this.window.used < this.window.limit) return;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../../base/index.js';
-import { type Event, formatEventId } from '../../event/index.js';
+import { type Event, formatEventId, isDueNamespace } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
@@ -82,7 +82,10 @@ async function* downwards(
   const { id } = event;
   try {
     const index = await stream.group.indexOfCounter(id.counter);
-    if (index !== undefined) return yield* stream.descendants({ id, index, maxDepth, within: scope }, through, reader);
+    // A due copy would show its scheduled event a second time.
+    const matches = (namespace: string): boolean => !isDueNamespace(namespace) && (scope?.matches(namespace) ?? true);
+    if (index !== undefined)
+      return yield* stream.descendants({ id, index, maxDepth, within: { matches } }, through, reader);
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED')) throw error;
   }

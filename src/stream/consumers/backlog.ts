@@ -98,7 +98,7 @@ export class Backlog {
     const sets = {
       unsettled: EventSet.unsettled(group, firstCounter, end),
       missed: missedEvents(group, firstCounter, end),
-      replays: new EventSet(group.replays, end),
+      replays: new EventSet(group.replays, end, group.cancelled),
       parked: recountsParked ? parkedEvents(group, firstCounter, end) : new EventSet([], end),
     };
     const stats = (counts: Partial<Record<Part, Count>>): CountedStats => {
@@ -128,7 +128,7 @@ export function parkedEvents({ parked, unparked }: ConsumerGroup, first: number,
 }
 
 /** The counters from `first` on at which an event can be missed. */
-export function missedEvents({ ledger }: ConsumerGroup, first: number, end: number): EventSet {
+export function missedEvents({ ledger, cancelled }: ConsumerGroup, first: number, end: number): EventSet {
   const ranges = mergeRanges(missedSpansOf(ledger).flatMap((span) => span.ranges));
-  return new EventSet(without(ranges, [[0, first - 1]]), end);
+  return new EventSet(without(ranges, [[0, first - 1]]), end, cancelled);
 }

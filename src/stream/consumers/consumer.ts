@@ -31,6 +31,8 @@ export interface ConsumerPort {
   expired?(ids: readonly number[]): void;
   /** Called when the events of held deliveries were erased. Leases remain valid. */
   erased?(ids: readonly number[]): void;
+  /** Called when a lease has ended because its job was cancelled. */
+  cancelled?(id: number): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
   /** Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
@@ -112,8 +114,8 @@ export interface ConsumerHandle {
   settle(settlement: Settlement): Promise<Proposed | undefined>;
   /** Returns a promise if deliveries may be waiting only until their slots of a rate limit are committed. */
   reserving?(): Promise<void> | undefined;
-  /** Whether the event of a held delivery has been erased since. */
-  isErased(delivery: number): boolean;
+  /** The id of the event of a held delivery. Undefined if its lease has ended, or the event has been erased since. */
+  eventIdOf(delivery: number): Event['id'] | undefined;
   /**
    * Leaves the consumer group. Held events are redelivered immediately. If the node disconnected the consumer
    * (`isDismissed`), they are not suspected of causing a crash.

@@ -1,10 +1,13 @@
 import { SerialQueue } from '../../async/index.js';
+import type { Term } from '../../base/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
   type GroupChange,
+  type GroupProgress,
   type GroupSettings,
   groupCommand,
   groupKey,
@@ -22,12 +25,14 @@ import {
 } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
+import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
+import type { EventLookup } from '../lookup/event-lookup.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog.js';
-import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
+import type { ConsumerHandle, ConsumerPort, Delivery } from './consumer.js';
 import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './expiring-jobs.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
@@ -37,6 +42,7 @@ import type { AppendProgress } from './progress-committer.js';
 import type { PullConsumer, PullLimits } from './pull-consumer.js';
 import type { Runner, RunnerStats } from './runner.js';
 import { RunningGroups } from './running-groups.js';
+import { SingleJobs } from './single-jobs.js';
 import type { CountedLog } from './tally.js';
 import { UnfinishedEvents } from './unfinished-events.js';
 
@@ -63,8 +69,10 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 /** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
   readonly unfinished: UnfinishedEvents;
+  readonly single: SingleJobs;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
+    readonly events: EventLookup;
     readonly deferred: DeferredProgress;
     readonly matcher: CommitMatcher;
   };
@@ -74,6 +82,7 @@ export class Consumers {
   /** When this node became the leader. Undefined on a follower. */
   private electedMs: number | undefined;
   private runs = 0;
+  /** Serializes replays, drops, cancellations and removals, each of which depends on the parked copies. */
   private readonly unparks = new SerialQueue();
   private readonly updates = new SerialQueue();
   /** The consumer group whose filter or order is being changed. No runner may start for it meanwhile. */
@@ -86,6 +95,14 @@ export class Consumers {
     this.append = append;
     this.running = new RunningGroups(options);
     this.unfinished = new UnfinishedEvents(this.log, options.clock);
+    this.single = new SingleJobs({
+      ...options,
+      log: this.log,
+      localOf: (name) => this.localOf(this.stateOf(name)),
+      catchUp: (name) => this.catchUp(name),
+      serially: (run) => this.unparks.run(run),
+      commit: (...entry) => this.commit(...entry),
+    });
   }
 
   /** Whether any consumer or webhook holds an unsettled delivery. */
@@ -376,19 +393,23 @@ export class Consumers {
     const state = this.stateOf(name);
     const unparking = await choose(state);
     if (unparking === undefined || unparking.count + unparking.lost === 0) return;
-    const { generation } = state;
-    const payload = encodeProgress({ ...NO_PROGRESS, group: state.name, generation, unparking });
+    await this.commit(term, state, { unparking });
+  }
+
+  /** Commits progress that an operator causes. Rejects with NOT_READY if the term or the generation has changed. */
+  private async commit(
+    term: Term,
+    { name, generation }: ConsumerGroup,
+    progress: Partial<GroupProgress>,
+    batch?: SubmittedBatch,
+  ): Promise<Proposed> {
+    const payload = encodeProgress({ ...NO_PROGRESS, group: name, generation, ...progress });
     try {
-      await this.append({ term, group: state.name, generation, payload });
+      return await this.append({ term, group: name, generation, payload }, batch);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'DELIVERY_EXPIRED') throw error;
-      throw new FlotillaError(
-        'NOT_READY',
-        `consumer group "${name}" was changed concurrently; nothing was done: try again`,
-        {
-          cause: error,
-        },
-      );
+      const message = `consumer group "${name}" was changed concurrently; nothing was done: try again`;
+      throw new FlotillaError('NOT_READY', message, { cause: error });
     }
   }
 
@@ -412,16 +433,16 @@ export class Consumers {
     return this.localOf(state).runner ?? this.startRunner(state);
   }
 
-  /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
+  /** Leases events to a caller, which must then settle them through {@link pulled}. Rejects like {@link join}. */
   pull(name: string, terms: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
     // A pull without a wait must get the events that were appended before it.
     this.options.matcher.hurry();
     return this.pullConsumer(name).pull(terms, signal);
   }
 
-  /** Resolves when the settlement is committed. Rejects like the `settle` method of a consumer's handle. */
-  settle(name: string, settlement: Settlement): Promise<void> {
-    return this.pullConsumer(name).settle(settlement);
+  /** The handle that holds all pulled deliveries. Rejects like {@link join}. */
+  pulled(name: string): Promise<Pick<ConsumerHandle, 'settle' | 'eventIdOf'>> {
+    return this.pullConsumer(name).use();
   }
 
   private pullConsumer(name: string): PullConsumer {

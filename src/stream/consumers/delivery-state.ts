@@ -23,19 +23,19 @@ export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in Del
   waiting: {
     queued: 'Nothing blocks its lane',
     backoff: 'It is first in its lane, and a delay from before it was read has not ended',
-    closed: 'It was removed, its key was deferred, or it duplicates a settled carried event',
+    closed: 'It was removed or cancelled, its key was deferred, or it duplicates a settled carried event',
   },
   queued: {
     leased: 'It is sent to a consumer',
     parking: 'An operator parks it',
-    closed: 'It was removed, or the filter or order changes',
+    closed: 'It was removed or cancelled, or the filter or order changes',
   },
   leased: {
     settling: 'The consumer acknowledges it',
     queued: 'It is released, declined or rejected without a delay, or its lease is lost',
     backoff: 'It is postponed or rejected with a delay, or is released while suspected of crashing a consumer',
     parking: 'The consumer parks it, or its last attempt fails',
-    closed: 'It would be redelivered, but was removed or carried, or the runner has stopped',
+    closed: 'It is cancelled. Or it would be redelivered, but was removed or carried, or the runner has stopped',
   },
   settling: {
     closed: 'The commit succeeds',
@@ -44,7 +44,7 @@ export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in Del
   backoff: {
     queued: 'The delay ends, or an operator retries it',
     parking: 'An operator parks it',
-    closed: 'It was removed, or the filter or order changes',
+    closed: 'It was removed or cancelled, or the filter or order changes',
   },
   parking: {
     closed: 'The commit succeeds. Or it fails, and the event was removed or carried, or the runner has stopped',

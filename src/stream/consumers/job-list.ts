@@ -1,7 +1,7 @@
 import { withTimeout } from '../../async/index.js';
 import { FlotillaError, type JobReason, LIMITS } from '../../base/index.js';
 import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
+import { type ConsumerGroup, type CounterRange, isIn, without } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
 import type { DeliveryDispatcher } from './dispatcher.js';
 import { keyFilter, openFilter } from './group-filters.js';
@@ -26,7 +26,7 @@ interface JobSource extends JobQuery {
   readonly workingSet: WorkingSet;
 }
 
-type Status = Omit<Job, 'id' | 'namespace' | 'type'>;
+export type Status = Pick<Job, 'state' | 'attempt' | 'lastError' | 'nextTryMs' | 'consumer' | 'reason'>;
 
 /** A job whose waiting events are being counted. */
 interface Entry {
@@ -81,7 +81,11 @@ function needsAttention({ history, lease, state }: OpenEvent): boolean {
   return lease === undefined && (history.isPostponed || history.declinedBy !== undefined);
 }
 
-function statusOf({ dispatcher, clock, group }: JobSource, open: OpenEvent, isThrottled: boolean): Status {
+export function statusOf(
+  { dispatcher, clock, group }: Pick<JobSource, 'dispatcher' | 'clock' | 'group'>,
+  open: OpenEvent,
+  isThrottled: boolean,
+): Status {
   const { attempt, history, lease } = open;
   const common = { attempt, lastError: history?.lastError ?? '', nextTryMs: 0, consumer: '' };
   if (lease !== undefined)
@@ -105,7 +109,7 @@ function entryOf({ dispatcher, workingSet, group }: JobSource, event: Event, sta
   if (!isOrdered) return { job, key, behind: 0, unread: [] };
   let behind = 0;
   for (let open = dispatcher.lanes.get(key)?.first; open !== undefined; open = open.behind)
-    if (open.state === 'waiting' && open.key !== own?.key) behind++;
+    if (open.state === 'waiting' && open.key !== own?.key && !open.isCancelled) behind++;
   return { job, key, behind, unread: workingSet.unreadOf(key) };
 }
 
@@ -114,7 +118,8 @@ async function countUnread({ log, group, dispatcher, clock }: JobSource, entries
   const untilMs = clock.nowMs() + LIMITS.backlogWaitMs;
   for (const entry of entries) {
     if (clock.nowMs() >= untilMs) return;
-    const { unread, key } = entry;
+    const { key } = entry;
+    const unread = without(entry.unread, group.cancelled ?? []);
     const filter =
       group.settings.order === 'all' ? openFilter(group) : keyFilter(group, dispatcher.lanes.ordering, key);
     const range = [unread[0]?.[0] ?? 0, unread.at(-1)?.[1] ?? 0] as const;

@@ -1,4 +1,4 @@
-import type { JobReason } from '../../base/index.js';
+import type { JobReason, JobState, LISTED_JOB_STATES } from '../../base/index.js';
 import { type EventId, formatEventId } from '../../event/index.js';
 import type { OpenEvent } from './open-event.js';
 
@@ -6,14 +6,14 @@ import type { OpenEvent } from './open-event.js';
  * A `retrying` job has failed, and waits for its backoff or for a consumer. A job is `declined` if no connected
  * consumer recognizes it. A `waiting` job is postponed or throttled, or is a parked event that holds its key.
  */
-export type JobState = 'running' | 'retrying' | 'declined' | 'waiting';
+type ListedState = (typeof LISTED_JOB_STATES)[number];
 
 /** An event that a consumer group has delivered and not yet settled. */
 export interface Job {
   readonly id: string;
   readonly namespace: string;
   readonly type: string;
-  readonly state: JobState;
+  readonly state: ListedState;
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /**
@@ -33,6 +33,13 @@ export interface Job {
   readonly behind?: number;
   /** If false, `behind` is a lower bound. */
   readonly behindComplete?: boolean;
+}
+
+/** Any job of a consumer group. `attempt` is 0 once it is cancelled or finished. */
+export interface JobInfo extends Omit<Job, 'state' | 'key' | 'behind' | 'behindComplete'> {
+  readonly state: JobState;
+  /** The id of a parked job's copy. */
+  readonly copyId?: string;
 }
 
 /** Returns a predicate that selects jobs by event id. If `ids` is undefined, it selects all jobs. */

@@ -35,7 +35,8 @@ export class Lanes {
   }
 
   /**
-   * Adds an event. Returns true if it is first in its lane and was delivered before. The caller must then redeliver it.
+   * Adds an event. Returns true if it is first in its lane, and was delivered before or is cancelled. The caller must
+   * then redeliver it.
    */
   add(open: OpenEvent): boolean {
     const lane = (this.held.size === 0 ? undefined : this.held.get(open.key)) ?? this.laneOf(open);
@@ -44,7 +45,7 @@ export class Lanes {
       else this.enterInOrder(open, lane);
       if (lane.first !== open || lane.holds > 0 || this.stopIfHeld(lane)) return false;
     }
-    if (open.history !== undefined) return true;
+    if (open.history !== undefined || open.isCancelled) return true;
     this.enqueue(open);
     return false;
   }

@@ -1,4 +1,4 @@
-import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../base/index.js';
 import { areSameRules } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -16,6 +16,7 @@ import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
 import { RateWindow } from './rate-window.js';
 import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
+import type { Cancelling } from './settlements.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 
@@ -47,6 +48,8 @@ interface Counts {
   readonly skips: SkipCount;
 }
 
+const OUTCOME_POLL_MS = 2;
+
 /** Everything that this node keeps in memory for one consumer group. It outlives the consumer group's runners. */
 export class LocalGroup {
   private readonly name: string;
@@ -57,8 +60,9 @@ export class LocalGroup {
   private readonly writing = new Set<Promise<unknown>>();
   private counts: Counts | undefined;
   private rate: { readonly term: Term; readonly window: RateWindow } | undefined;
-  /** The runners that stopped after the last erasure or rewind, of which a stopped runner is not notified. */
+  /** The runners that stopped after the last erasure, cancellation or rewind. A stopped runner would miss those. */
   private stoppedWriters = new WeakSet<Runner>();
+  private cancelling: Cancelling | undefined;
 
   constructor(name: string, options: LocalGroupOptions) {
     this.name = name;
@@ -154,6 +158,34 @@ export class LocalGroup {
     while (this.isWriting) await this.flushed();
   }
 
+  /** Runs `cancel` after the job's earlier outcomes, and admits no others meanwhile. Calls must not overlap. */
+  async withoutOutcomes<Result>(jobCounter: number, cancel: () => Promise<Result>): Promise<Result> {
+    // The mark is set before the first step runs.
+    const result = Promise.resolve()
+      .then(() => this.awaitOutcomes(jobCounter))
+      .then(cancel)
+      .finally(() => {
+        // A runner that has stopped meanwhile still has the job's lease.
+        this.stoppedWriters = new WeakSet();
+        this.cancelling = undefined;
+      });
+    this.cancelling = { jobCounter, ended: result.catch(ignoreFailure) };
+    return await result;
+  }
+
+  private async awaitOutcomes(jobCounter: number): Promise<void> {
+    const { clock } = this.options;
+    const untilMs = clock.nowMs() + LIMITS.cancelWaitMs;
+    while (this.runner?.isSettling(jobCounter) === true) {
+      if (clock.nowMs() > untilMs)
+        throw new FlotillaError('NOT_READY', "the job's outcome is still being stored; nothing was done: try again");
+      void this.runner.hurry();
+      await new Promise<void>((resolve) => clock.after(OUTCOME_POLL_MS, resolve));
+    }
+    this.stoppedWriters = new WeakSet();
+    await this.flushed();
+  }
+
   pullConsumer(state: ConsumerGroup, join: PullConsumerOptions['join']): PullConsumer {
     if (this.pulling !== undefined) return this.pulling;
     const { clock, group } = this.options;
@@ -200,6 +232,7 @@ export class LocalGroup {
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),
       memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
+      cancelling: () => this.cancelling,
       rateWindow: (current) => this.rateWindowOf(current),
       onStopped: () => {
         this.running = undefined;

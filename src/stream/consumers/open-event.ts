@@ -82,6 +82,8 @@ export class OpenEvent {
   delivery = 0;
   /** An erased event is not redelivered or parked, and its content is not quoted anywhere. */
   isErased = false;
+  /** A cancelled event keeps its place in its lane, and is discarded when its turn comes. */
+  isCancelled = false;
   private currentState: DeliveryState = 'waiting';
   private shared: Shared;
   private offset: number;
@@ -174,6 +176,11 @@ export class OpenEvent {
     return (
       this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0) + TAG_BYTES * (this.tags?.length ?? 0)
     );
+  }
+
+  /** The counter in the id that consumers see. It differs from `counter` for a due copy. */
+  get jobCounter(): number {
+    return this.shared.scheduled?.id.counter ?? this.counter;
   }
 
   /** The key under which the consumer group's state records the event's failed attempts. */

@@ -52,6 +52,8 @@ interface Pass {
   readonly replayed?: readonly CounterRange[];
   /** The counters of the replayed copies that `skipped` includes. */
   readonly expired?: readonly number[];
+  /** The keys of the cancelled events among `events`. */
+  readonly discarded?: readonly CounterRange[];
   readonly skipped?: number;
   /** See `ConsumerGroup.countedBefore`. */
   readonly countedBefore?: number;
@@ -59,7 +61,15 @@ interface Pass {
 
 type Passed = Required<Omit<Pass, 'events'>>;
 
-const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], expired: [], skipped: 0, countedBefore: 0 };
+const NOTHING_PASSED: Passed = {
+  gaps: [],
+  cursors: [],
+  replayed: [],
+  expired: [],
+  discarded: [],
+  skipped: 0,
+  countedBefore: 0,
+};
 const PASSES_MAX = 256;
 /**
  * Once an event had to wait for a deferred acknowledgement, this many writes join the very next append. If that append
@@ -165,6 +175,7 @@ export class ProgressCommitter {
     cursors = [],
     replayed = [],
     expired = [],
+    discarded = [],
     skipped = 0,
     countedBefore = 0,
   }: Pass): void {
@@ -173,7 +184,7 @@ export class ProgressCommitter {
     if (ranges.length + gaps.length + cursors.length + replayed.length + skipped + countedBefore === 0) return;
     this.totalSkipped += skipped;
     if (skipped > 0) this.onSkipped?.();
-    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, skipped, countedBefore });
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, discarded, skipped, countedBefore });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
 
@@ -310,6 +321,7 @@ export class ProgressCommitter {
       ),
       ...(replayed.length === 0 ? {} : { replayed }),
       ...(passed.expired.length > 0 && { expired: passed.expired }),
+      ...(passed.discarded.length > 0 && { discarded: passed.discarded }),
       failed: changes.flatMap(({ failed }) => failed),
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
@@ -339,6 +351,7 @@ function merged(passes: readonly Passed[]): Passed {
     cursors: passes.flatMap(({ cursors }) => cursors),
     replayed: passes.flatMap(({ replayed }) => replayed),
     expired: passes.flatMap(({ expired }) => expired),
+    discarded: mergeRanges(passes.flatMap(({ discarded }) => discarded)),
     skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
     countedBefore: passes.reduce((most, { countedBefore }) => Math.max(most, countedBefore), 0),
   };

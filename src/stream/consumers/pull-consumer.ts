@@ -1,6 +1,6 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
-import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
+import type { ConsumerHandle, ConsumerPort, Delivery } from './consumer.js';
 
 export interface PullLimits {
   /** The maximum number of events. */
@@ -62,8 +62,7 @@ export class PullConsumer {
    * Rejects if the consumer group stops.
    */
   async pull({ limit, waitMs }: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
-    const handle = await this.handle;
-    this.resetIdleTimer(handle);
+    const handle = await this.use();
     if (signal?.aborted === true) return [];
     return await new Promise((resolve, reject) => {
       const pull: Pull = {
@@ -94,10 +93,11 @@ export class PullConsumer {
     });
   }
 
-  async settle(settlement: Settlement): Promise<void> {
+  /** The handle with which callers settle their deliveries. */
+  async use(): Promise<ConsumerHandle> {
     const handle = await this.handle;
     this.resetIdleTimer(handle);
-    await handle.settle(settlement);
+    return handle;
   }
 
   /** Distributes deliveries among the pending pulls. There are never more deliveries than the pulls requested. */

@@ -1,13 +1,13 @@
 import { CoalescedTask } from '../../async/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import { type ConsumerGroup, rateLimitOf } from '../../machine/stream/index.js';
+import { type ConsumerGroup, type CounterRange, isIn, rateLimitOf } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
 import { DeliveryDispatcher } from './dispatcher.js';
-import { type JobQuery, listJobs } from './job-list.js';
+import { type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
 import { type Job, selecting } from './jobs.js';
 import { Lanes } from './lanes.js';
 import { DeliveryLeases } from './leases.js';
@@ -16,7 +16,7 @@ import type { OpenEvent } from './open-event.js';
 import { type AppendProgress, ProgressCommitter } from './progress-committer.js';
 import { RateLimiter } from './rate-limiter.js';
 import type { RateWindow } from './rate-window.js';
-import { Settlements } from './settlements.js';
+import { Settlements, type SettlementsOptions } from './settlements.js';
 import { SpacePause } from './space-pause.js';
 import { loadEvents, nextToLoad } from './unloaded-events.js';
 import { type SourceOptions, WorkingSet } from './working-set.js';
@@ -27,6 +27,7 @@ export interface RunnerOptions extends SourceOptions {
   readonly firstDelivery: number;
   readonly append: AppendProgress;
   readonly deferred: DeferredProgress;
+  readonly cancelling: SettlementsOptions['cancelling'];
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
   readonly rateWindow: (group: ConsumerGroup) => RateWindow;
   /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
@@ -113,6 +114,7 @@ export class Runner {
       raftGroup: options.log.group,
       space: this.space,
       groupName: group.name,
+      cancelling: options.cancelling,
       clock,
       leases,
       workingSet: this.workingSet,
@@ -221,6 +223,28 @@ export class Runner {
     return listJobs({ clock: this.options.clock, leases, dispatcher, workingSet, ...query });
   }
 
+  /** The status of a job that has been delivered before, if it is in memory. */
+  statusOf(group: ConsumerGroup, jobCounter: number): Status | undefined {
+    const { dispatcher, options } = this;
+    const matches = (open: OpenEvent): boolean => open.jobCounter === jobCounter;
+    const open =
+      this.leases.all().find(matches) ??
+      this.workingSet.backoffs.all().find(matches) ??
+      dispatcher.queued().find(matches);
+    return open && statusOf({ dispatcher, clock: options.clock, group }, open, dispatcher.throttledCount > 0);
+  }
+
+  /** Whether an acknowledgement or a parked copy of a job is being committed. */
+  isSettling(jobCounter: number): boolean {
+    return this.settlements.held().some((open) => open.jobCounter === jobCounter && open.state !== 'leased');
+  }
+
+  /** Call when the cancellation of the events with these keys is applied. None of them may be settling. */
+  cancel(keys: readonly CounterRange[]): void {
+    this.workingSet.cancel(keys);
+    for (const open of this.leases.all()) if (isIn(keys, open.key)) this.settlements.cancel(open);
+  }
+
   /** Ends the backoff of the selected events, or offers them again if they were declined. Returns their number. */
   retryNow(ids: readonly EventId[] | undefined, isVisible: (open: OpenEvent) => boolean): number {
     const isSelected = selecting(ids);
@@ -234,8 +258,9 @@ export class Runner {
   async parkNow(ids: readonly EventId[], isVisible: (open: OpenEvent) => boolean): Promise<number> {
     this.options.log.group.requireSpace('events');
     const isSelected = selecting(ids);
-    const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
-    const { dispatcher } = this;
+    const { dispatcher, settlements } = this;
+    const matches = (open: OpenEvent): boolean =>
+      isVisible(open) && isSelected(open) && !settlements.isBeingCancelled(open);
     // Only a rate limit makes a job of an event that was never delivered.
     const queued = dispatcher.limiter === undefined ? dispatcher.takeReturned(matches) : dispatcher.takeReady(matches);
     const { backoffs } = this.workingSet;
@@ -274,7 +299,10 @@ export class Runner {
         if (reservations !== undefined) this.dispatch();
         return reservations?.served();
       },
-      isErased: (delivery) => this.leases.get(delivery)?.isErased === true,
+      eventIdOf: (delivery) => {
+        const open = this.leases.get(delivery);
+        return open?.isErased === false && open.lease?.member === member ? open.event.id : undefined;
+      },
       leave: (isDismissed = false) => this.leave(member, isDismissed),
     };
   }

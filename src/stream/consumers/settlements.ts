@@ -15,6 +15,14 @@ import { suggestsRefusedAppend } from './reported-errors.js';
 import type { SpacePause } from './space-pause.js';
 import type { WorkingSet, WorkingSetOptions } from './working-set.js';
 
+/** The job whose cancellation is being committed. It may be neither acknowledged nor parked until that has ended. */
+export interface Cancelling {
+  /** See `OpenEvent.jobCounter`. */
+  readonly jobCounter: number;
+  /** Never rejects. */
+  readonly ended: Promise<unknown>;
+}
+
 export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' | 'dispatcher' | 'signal' | 'plan'> {
   readonly groupName: string;
   readonly clock: Clock;
@@ -22,6 +30,7 @@ export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' |
   readonly space: SpacePause;
   readonly leases: DeliveryLeases;
   readonly workingSet: WorkingSet;
+  readonly cancelling: () => Cancelling | undefined;
 }
 
 /** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
@@ -60,6 +69,9 @@ export class Settlements {
     const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
+    const cancelling = this.options.cancelling();
+    if (cancelling !== undefined && ids.some((id) => this.leases.get(id)?.jobCounter === cancelling.jobCounter))
+      return await cancelling.ended.then(() => this.settle(member, settlement));
     if (settlement.cancelsCredit === true) {
       member.credit = 0;
       void this.progress.hurry();
@@ -105,9 +117,24 @@ export class Settlements {
     else this.lose(held, 'disconnect');
   }
 
+  /** Ends the lease of a cancelled job. */
+  cancel(open: OpenEvent): void {
+    const [{ member }, id] = [leaseOf(open), this.leases.idOf(open)];
+    open.isCancelled = true;
+    this.leases.end(open);
+    this.dispatcher.limiter?.started([open]);
+    member.port.cancelled?.(id);
+    this.workingSet.redeliverAfter(0, open);
+    this.options.plan();
+  }
+
+  isBeingCancelled({ jobCounter }: OpenEvent): boolean {
+    return this.options.cancelling()?.jobCounter === jobCounter;
+  }
+
   /** Appends the parked copy atomically with the progress. */
   async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
-    if (open.isErased) return await this.retry(open, 0, report);
+    if (open.isErased || this.isBeingCancelled(open)) return await this.retry(open, 0, report);
     open.moveTo('parking');
     await this.commitParked(open, reason, report);
   }

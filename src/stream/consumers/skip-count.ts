@@ -1,6 +1,12 @@
 import { FlotillaError } from '../../base/index.js';
 import { DEFAULT_GLOB, isQuery } from '../../event/index.js';
-import { type Ancestry, type ConsumerGroup, firstUncountedOf, type StoredFilter } from '../../machine/stream/index.js';
+import {
+  type Ancestry,
+  type ConsumerGroup,
+  firstUncountedOf,
+  isIn,
+  type StoredFilter,
+} from '../../machine/stream/index.js';
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { openFilter } from './group-filters.js';
@@ -88,6 +94,7 @@ export class SkipCount {
     let count = this.untaken;
     this.untaken = 0;
     if (group === undefined || firstCounter === this.next) return count;
+    const { cancelled = [] } = group;
     const unread = (first: number, last: number): number =>
       countUnsettled(group, ancestry, Math.max(first, feedThrough + 1), last);
     const { counters = [], first = firstCounter, through = firstCounter } = this.preview ?? {};
@@ -95,7 +102,7 @@ export class SkipCount {
     count += this.unseenDeferred(group, firstCounter - 1);
     for (const [namespace, each] of counters) {
       const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
-      count += each.filter((counter) => counter >= next && counter < firstCounter).length;
+      count += each.filter((counter) => counter >= next && counter < firstCounter && !isIn(cancelled, counter)).length;
     }
     if (first < firstCounter) this.preview = undefined;
     this.next = firstCounter;

@@ -23,6 +23,8 @@ export class EventSet {
   readonly cursors: ReadonlyMap<string, number>;
   readonly ordering: Ordering;
   readonly end: number;
+  /** Counters that are not in the set, whatever the ranges and cursors say. */
+  readonly except: readonly CounterRange[];
   /** The counter ranges that may contain events of the set. */
   readonly extent: readonly CounterRange[];
   private readonly usesHashes: boolean;
@@ -30,30 +32,34 @@ export class EventSet {
   constructor(
     ranges: readonly CounterRange[],
     end: number,
+    except: readonly CounterRange[] = [],
     cursors: ReadonlyMap<string, number> = new Map(),
     ordering = new Ordering(),
   ) {
     this.ordering = ordering;
-    this.ranges = ranges;
+    this.ranges = without(ranges, except);
+    this.except = except;
     this.cursors = cursors;
     this.usesHashes = [...cursors.keys()].some(isHashed);
     this.end = end;
-    this.extent = mergeRanges([...ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
+    this.extent = mergeRanges([...this.ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
   }
 
-  /** The events from `first` to `end` that a consumer group has not settled. */
+  /** The events from `first` to `end` that a consumer group has neither settled nor cancelled. */
   static unsettled(
-    { position, settled, settings, deferred = [] }: ConsumerGroup,
+    { position, settled, settings, deferred = [], cancelled }: ConsumerGroup,
     first: number,
     end: number,
   ): EventSet {
     const cursors = new Map(deferred.map(([key, next]) => [key, Math.max(first, next)]));
     const ordering = new Ordering(cursors.size === 0 ? [] : settings.orderBy);
-    return new EventSet(without(rangeOf(Math.max(first, position + 1), end), settled), end, cursors, ordering);
+    const ranges = without(rangeOf(Math.max(first, position + 1), end), settled);
+    return new EventSet(ranges, end, cancelled, cursors, ordering);
   }
 
   has(event: Event): boolean {
-    return isIn(this.ranges, event.id.counter) || this.deferredKeyOf(event) !== undefined;
+    const { counter } = event.id;
+    return isIn(this.ranges, counter) || (this.deferredKeyOf(event) !== undefined && !isIn(this.except, counter));
   }
 
   /** Returns the event's ordering key if the event is in the set because of that key's cursor. */
@@ -69,7 +75,11 @@ export class EventSet {
       const both = [this, other].map(({ cursors }) => cursors.get(key) ?? this.end + 1);
       return rangeOf(Math.min(...both), Math.max(...both) - 1);
     });
-    return mergeRanges([...without(this.ranges, other.ranges), ...without(other.ranges, this.ranges), ...moves]);
+    const changes = (['ranges', 'except'] as const).flatMap((part) => [
+      ...without(this[part], other[part]),
+      ...without(other[part], this[part]),
+    ]);
+    return mergeRanges([...changes, ...moves]);
   }
 }
 

@@ -146,7 +146,7 @@ function unfinishedSets(state: ConsumerGroup, first: number, last: number): [Unf
   return [
     ['unsettled', EventSet.unsettled(state, first, last)],
     ['parked', parkedEvents(state, first, last)],
-    ['replaying', new EventSet(state.replays, last)],
+    ['replaying', new EventSet(state.replays, last, state.cancelled)],
     ['missed', missedEvents(state, first, last)],
   ];
 }

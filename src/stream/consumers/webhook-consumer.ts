@@ -82,7 +82,7 @@ export class WebhookConsumer {
   /** Never rejects. */
   private async deliver(seat: ConsumerHandle, { id, attempt: number, event }: Delivery): Promise<void> {
     if ((await this.pausing) === true) return;
-    if (seat.isErased(id)) {
+    if (seat.eventIdOf(id) === undefined) {
       await this.settle(seat, { acknowledged: [], refused: [{ id, isReleased: true }], extended: [] });
       return seat.grant(1);
     }

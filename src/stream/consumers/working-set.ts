@@ -4,6 +4,7 @@ import {
   type ConsumerGroup,
   type CounterRange,
   firstUncountedOf,
+  isIn,
   jobExpiryMsOf,
   mergeRanges,
   without,
@@ -65,6 +66,10 @@ export class WorkingSet {
    * may still return them.
    */
   private erased = CounterSet.EMPTY;
+  /** The state's cancellations when the last read finished, and later ones. The state may forget them during a read. */
+  private cancelled: readonly CounterRange[];
+  /** The cancelled events that {@link discard} is working through. */
+  private readonly discarding: OpenEvent[] = [];
   /** The events that were parked during a suspension, by the counters of their copies, which may not be applied yet. */
   private readonly parkedMeanwhile = new Map<number, OpenEvent>();
 
@@ -73,6 +78,7 @@ export class WorkingSet {
     this.source = options.source;
     this.progress = options.progress;
     this.dispatcher = options.dispatcher;
+    this.cancelled = options.source.group.cancelled ?? [];
     this.backoffs = new Backoffs(
       this.source.clock,
       this.source.memory,
@@ -88,6 +94,11 @@ export class WorkingSet {
 
   get isFull(): boolean {
     return this.readAhead.isFull;
+  }
+
+  private get state(): ConsumerGroup {
+    const { log, group } = this.source;
+    return log.group.state.machine.groups.get(group.name) ?? group;
   }
 
   private get lanes(): Lanes {
@@ -186,6 +197,16 @@ export class WorkingSet {
     if (this.lanes.parkedHolds?.erase(counters) === true) this.releaseUnheld();
   }
 
+  /** Marks cancelled events, and discards those whose turn has come. The caller must end the leases of others. */
+  cancel(keys: readonly CounterRange[]): void {
+    this.cancelled = mergeRanges([...this.cancelled, ...keys]);
+    if (this.isSuspended) return;
+    const matches = ({ key }: OpenEvent): boolean => isIn(keys, key);
+    for (const { first } of this.lanes.all())
+      for (let open = first; open !== undefined; open = open.behind) open.isCancelled ||= matches(open);
+    for (const open of this.backoffs.take(matches).concat(this.dispatcher.takeReady(matches))) this.discard(open);
+  }
+
   /** Queues an event after a delay, or closes it if this object must not be delivered again. */
   redeliverAfter(delayMs: number, open: OpenEvent): void {
     if (this.options.signal.aborted) {
@@ -196,7 +217,8 @@ export class WorkingSet {
     if (open.isCarried) {
       open.moveTo('closed');
       this.endCarried(open, false);
-    } else if (open.isErased || open.key < firstOf(this.source.log.group).firstCounter)
+    } else if (open.isCancelled) this.discard(open);
+    else if (open.isErased || open.key < firstOf(this.source.log.group).firstCounter)
       this.skip([open], [], !open.isErased);
     else if (delayMs <= 0) this.requeue(open);
     else this.backoffs.add(open, delayMs);
@@ -298,9 +320,11 @@ export class WorkingSet {
   }
 
   private add(events: readonly OpenEvent[]): void {
-    const { histories, carried, lanes } = this;
+    const { histories, carried, lanes, cancelled } = this;
+    if (cancelled.length > 0) this.cancelled = this.state.cancelled ?? [];
     for (const open of events) {
       if (histories.size > 0) open.history = histories.get(open.key);
+      if (cancelled.length > 0) open.isCancelled = isIn(cancelled, open.key);
       if (carried.isSettled(open)) this.dropDuplicate(open);
       else if (lanes.add(open)) this.redeliverWhenDue(open);
       else if (open.lane?.first?.state === 'settling') this.progress.unblock();
@@ -323,10 +347,25 @@ export class WorkingSet {
   /** A delayed event can be behind another one if the order has changed, or if a new runner has read a replay first. */
   private advanceLane(settled: OpenEvent): void {
     const next = this.lanes.settled(settled, this.isDelayed);
-    if (next !== undefined && !this.options.signal.aborted) this.backoffs.add(next, Math.max(0, this.delayOf(next)));
+    if (next === undefined || this.options.signal.aborted) return;
+    if (next.isCancelled) this.discard(next);
+    else this.backoffs.add(next, Math.max(0, this.delayOf(next)));
   }
 
-  private readonly isDelayed = (open: OpenEvent): boolean => this.delayOf(open) > 0;
+  /** Settles a cancelled event that is first in its lane. A long run of them must not recurse. */
+  private discard(first: OpenEvent): void {
+    if (this.discarding.push(first) > 1) return;
+    for (const open of this.discarding) {
+      const { key, counter, copies, reloadedFor } = open;
+      const cursors = reloadedFor === undefined ? [] : [[reloadedFor, counter + 1] as const];
+      this.progress.pass({ events: [open], cursors, replayed: copies ? [copies] : [], discarded: [[key, key]] });
+      this.close([open]);
+    }
+    this.discarding.length = 0;
+    this.progress.flush().catch(ignoreFailure);
+  }
+
+  private readonly isDelayed = (open: OpenEvent): boolean => open.isCancelled || this.delayOf(open) > 0;
 
   private delayOf({ history }: OpenEvent): number {
     return history === undefined ? 0 : history.retryAtMs - this.source.clock.nowMs();
@@ -380,7 +419,8 @@ export class WorkingSet {
     // The state machine itself drops the ranges of replays that retention has removed.
     const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
     const expired = isLoss && this.expiringCount > 0 ? events.flatMap(({ copies, key }) => (copies ? key : [])) : [];
-    this.progress.pass({ events, replayed, expired, skipped: isLoss ? events.length : 0 });
+    const skipped = isLoss ? events.filter(({ isCancelled }) => !isCancelled).length : 0;
+    this.progress.pass({ events, replayed, expired, skipped });
     for (const open of waiting) open.moveTo('closed');
     this.readAhead.closed(waiting);
     this.close(heads);
@@ -392,8 +432,7 @@ export class WorkingSet {
    * them waits, and the next runner would count them as skipped.
    */
   private passRemoved(firstCounter: number): void {
-    const { log, group } = this.source;
-    const { position } = log.group.state.machine.groups.get(group.name) ?? group;
+    const { position } = this.state;
     if (position >= firstCounter - 1 || this.progress.openCount === 0) return;
     const held = this.held().map(({ key }): CounterRange => [key, key]);
     this.progress.pass({ gaps: without([[position + 1, firstCounter - 1]], mergeRanges(held)) });
@@ -405,8 +444,8 @@ export class WorkingSet {
 
   /** Records how far the losses of deferred keys are counted. A running job can still be handled or lost. */
   private passCounted(): void {
-    const { log, group, activeVersion } = this.source;
-    const first = firstUncountedOf(log.group.state.machine.groups.get(group.name) ?? group);
+    const { activeVersion } = this.source;
+    const first = firstUncountedOf(this.state);
     const { firstCounter } = this.readAhead;
     if (first >= firstCounter || !activeVersion.has(FEATURES.expiredBacklogs)) return;
     const running = this.held().filter(this.isRemovedBacklog);
@@ -417,8 +456,7 @@ export class WorkingSet {
   }
 
   private get expiringCount(): number {
-    const { log, group } = this.source;
-    return log.group.state.machine.groups.get(group.name)?.expiring?.length ?? 0;
+    return this.state.expiring?.length ?? 0;
   }
 
   private commitSkips(): void {

@@ -27,7 +27,7 @@ export class DescendantSearch {
   /** The number of events that were added so far. */
   additions = 0;
   private readonly maxDepth: number;
-  private readonly within: NamespaceFilter | undefined;
+  private readonly within: Pick<NamespaceFilter, 'matches'> | undefined;
   private readonly known = new Map<
     number,
     { readonly actor: number; readonly depth: number; readonly order: number }
@@ -38,7 +38,7 @@ export class DescendantSearch {
   private textLength = 0;
 
   /** A `maxDepth` of 1 finds only direct children. */
-  constructor(root: EventId, maxDepth: number, within?: NamespaceFilter) {
+  constructor(root: EventId, maxDepth: number, within?: Pick<NamespaceFilter, 'matches'>) {
     this.within = within;
     this.begin = root.counter + 1;
     this.maxDepth = maxDepth;

@@ -3,8 +3,10 @@ import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work 
 import type { EventId, NamespaceFilter } from '../../event/index.js';
 import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../wire/index.js';
 import type { CommittedLog } from '../base/ports.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.js';
 import { type Descendant, DescendantSearch } from './descendant-search.js';
+import type { ScannedLog } from './log-scan.js';
 
 /** The root and the limits of a search for descendants. */
 export interface Ancestor {
@@ -14,7 +16,7 @@ export interface Ancestor {
   /** A depth of 1 finds only direct children. */
   readonly maxDepth: number;
   /** Events in other namespaces are excluded, along with their descendants. */
-  readonly within?: NamespaceFilter | undefined;
+  readonly within?: Pick<NamespaceFilter, 'matches'> | undefined;
 }
 
 /**
@@ -41,6 +43,24 @@ export async function* descendantsOf(
     if (isWhole) next = advanced(next, logIndex(last + 1), 'tracing an event');
     if (slices.isDue) await slices.next();
   }
+}
+
+/** The retained children of an event in some namespaces, in log order. The event itself may have been removed. */
+export function childrenOf(
+  { group, index, slices }: ScannedLog,
+  id: EventId,
+  matches: (namespace: string) => boolean,
+  through: LogIndex = group.state.appliedIndex,
+): Promise<Descendant[]> {
+  return retryIfOvertaken(group, async () => {
+    const begin = firstOf(group);
+    const first = id.counter < begin.firstCounter ? logIndex(begin.index + 1) : await group.indexOfCounter(id.counter);
+    if (first === undefined) return [];
+    const children: Descendant[] = [];
+    const parent = { id, index: first, maxDepth: 1, within: { matches } };
+    for await (const page of descendantsOf(parent, through, index, slices)) children.push(...page);
+    return children.filter((child) => child.id.counter >= begin.firstCounter);
+  });
 }
 
 /** Adds the children in the part of the index that covers the start of a span, and returns the last record covered. */

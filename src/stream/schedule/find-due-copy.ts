@@ -1,22 +1,41 @@
-import { dueNamespace, type Event, NAME_END, originalOf } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  dueNamespace,
+  type Event,
+  type EventId,
+  NAME_END,
+  type NamespaceFilter,
+  originalOf,
+} from '../../event/index.js';
+import { dueCopiesOf } from '../lookup/due-copies.js';
 import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
 
 /**
- * Whether a scheduled event that is no longer pending was released, as opposed to cancelled. Events are released in the
- * order of their delivery times, except that the one release that was being prepared can miss a new event. The search
- * therefore ends at the second release of events with a later delivery time.
+ * Searches the due copies from before cluster version 8, which have no parent, for that of one event. `original` is
+ * undefined if retention has removed the event.
+ *
+ * Events are released in the order of their delivery times, except that the one release that was being prepared can
+ * miss a new event. The search therefore ends at the second release of events with a later delivery time.
  */
-export async function hasDueCopy(log: ScannedLog, { id, namespace, deliverAt = 0 }: Event): Promise<boolean> {
-  const name = dueNamespace(namespace);
-  const namespaces = { prefixes: [name + NAME_END], names: [name], matches: (each: string) => each === name };
+export async function findUnlinkedCopy(log: ScannedLog, id: EventId, original?: Event): Promise<Event | undefined> {
+  const { schedule, nextCounter } = log.group.state.machine;
+  if (schedule === undefined) return undefined;
+  const { linkedFrom = nextCounter } = schedule;
+  const { deliverAt = Number.POSITIVE_INFINITY } = original ?? {};
   let laterReleaseMs: number | undefined;
-  for await (const { events } of scanLog(log, { namespaces }, [id.counter, log.group.state.machine.nextCounter - 1]))
+  for await (const { events } of scanLog(log, { namespaces: copiesOf(original) }, [id.counter, linkedFrom - 1]))
     for (const copy of events) {
-      const original = originalOf(copy);
-      if (original.id.counter === id.counter) return true;
-      if ((original.deliverAt ?? 0) <= deliverAt) continue;
+      const copied = originalOf(copy);
+      if (copied.id.counter === id.counter) return copy;
+      if ((copied.deliverAt ?? 0) <= deliverAt) continue;
       laterReleaseMs ??= copy.timestampMs;
-      if (copy.timestampMs !== laterReleaseMs) return false;
+      if (copy.timestampMs !== laterReleaseMs) return undefined;
     }
-  return false;
+  return undefined;
+}
+
+function copiesOf(original: Event | undefined): NamespaceFilter {
+  if (original === undefined) return dueCopiesOf(ANY_NAMESPACE);
+  const name = dueNamespace(original.namespace);
+  return { prefixes: [name + NAME_END], names: [name], matches: (each) => each === name };
 }

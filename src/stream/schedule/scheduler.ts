@@ -1,7 +1,7 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { LIMITS, type LogIndex } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
-import { dueCopy } from '../../event/index.js';
+import { dueCopy, isDueNamespace } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   END_OF_SCHEDULE,
@@ -12,14 +12,19 @@ import {
   NO_EVENTS,
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
+import { FEATURES } from '../../operations/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import type { RetentionHold } from '../context/observers.js';
 import type { StreamOptions } from '../context/stream-options.js';
+import { childrenOf } from '../lookup/descendants.js';
 import { DueTimer } from './due-timer.js';
-import { hasDueCopy } from './find-due-copy.js';
+import { findUnlinkedCopy } from './find-due-copy.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';
 
-type SchedulerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'budget' | 'streamObserver' | 'onFatal'>;
+type SchedulerOptions = Pick<
+  StreamOptions,
+  'group' | 'clock' | 'deadlines' | 'budget' | 'streamObserver' | 'onFatal' | 'activeVersion'
+>;
 
 /** Appends an update and a batch atomically. */
 export type AppendUpdate = (update: EncodedScheduleUpdate, body: PackedBody) => Promise<Proposed>;
@@ -92,9 +97,9 @@ export class Scheduler {
     const { deliverAt = 0, timestampMs } = event;
     if (deliverAt <= timestampMs) return 'due';
     if (await new PendingEvents(this.source, slices).has(keyOf(event))) return 'pending';
-    return (await hasDueCopy({ group: this.source.group, index: this.source.index, slices }, event))
-      ? 'due'
-      : 'cancelled';
+    const log = { group: this.source.group, index: this.source.index, slices };
+    const children = await childrenOf(log, event.id, isDueNamespace);
+    return (children[0] ?? (await findUnlinkedCopy(log, event.id, event))) === undefined ? 'cancelled' : 'due';
   }
 
   /**
@@ -150,8 +155,11 @@ export class Scheduler {
   private async releasePage(dueByMs: number): Promise<void> {
     const pending = this.pending();
     const { events, next = END_OF_SCHEDULE } = await pending.read({ dueByMs });
-    const body = events.length === 0 ? NO_EVENTS : packBody(events.map(dueCopy));
-    await this.commit({ through: pending.through, keys: events.map(keyOf), next }, body);
+    const wasLinked = this.options.group.state.machine.schedule?.linkedFrom !== undefined;
+    const isLinked = wasLinked || this.options.activeVersion.has(FEATURES.linkedDueCopies);
+    const body = events.length === 0 ? NO_EVENTS : packBody(events.map((event) => dueCopy(event, isLinked)));
+    const update = { through: pending.through, keys: events.map(keyOf), next };
+    await this.commit(isLinked && !wasLinked ? { startsLinks: true, ...update } : update, body);
   }
 
   /** A full disk must not prevent the updates that let retention free space. */

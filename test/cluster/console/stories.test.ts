@@ -21,6 +21,42 @@ describe('jobs and entities in the console', () => {
     return client;
   };
 
+  it("finds a job by its id, and replays and cancels it in the event's panel", async () => {
+    const client = await newStream('uploads');
+    const { id } = await client.produce({ namespace: '/uploads/1' });
+    const waiting = await client.produce({ namespace: `/uploads/${MARKUP}` });
+    await client.group('thumbnails').create();
+    await client.group('unrelated', { glob: '/other' }).create();
+    const group = client.group('ocr');
+    for await (const delivery of group.deliveries({ prefetch: 0 })) {
+      await delivery.park(`unreadable ${MARKUP}`);
+      break;
+    }
+    await using tab = await open('#/streams/uploads/groups/ocr');
+    await tab.sees(MARKUP, tab.card('Next waiting jobs'));
+    await tab.submit(tab.button('Cancel job', tab.card('Next waiting jobs')));
+    await tab.sees('No job is waiting');
+    assert.equal((await group.job(waiting.id)).state, 'cancelled');
+
+    await tab.submit('Find job', { 'Event id': id });
+    const found = tab.page.getByRole('region', { name: /^Job 1\./ });
+    await tab.sees(/Parked.*1.*unreadable/s, found);
+    await tab.checkAccessibility();
+    await found.getByRole('link').first().click();
+    const [ocr, thumbnails] = [tab.card('Job of ocr'), tab.card('Job of thumbnails')];
+    await tab.sees(`unreadable ${MARKUP}`, ocr);
+    await tab.sees(/Waiting.*1 \(next\)/s, thumbnails);
+    assert.equal(await tab.card('Job of unrelated').count(), 0);
+    await tab.checkAccessibility();
+    await tab.button('Replay', ocr).click();
+    await tab.sees('Waiting', ocr);
+    await tab.button('Cancel job', ocr).click();
+    await tab.dialog.locator('[type=submit]').click();
+    await tab.sees('Cancelled', ocr);
+    await tab.sees('Waiting', thumbnails);
+    await client.deleteStream('uploads');
+  });
+
   it('finds a failing job, retries it, parks it, and shows the backlog drain', async (context) => {
     const client = await newStream('mail');
     await client.append([{ namespace: '/mail/1/requested' }, { namespace: '/mail/1/archived' }]);

@@ -43,3 +43,25 @@ test(
     await reaches(group, { acknowledged: 6, inFlight: 0, backlogComplete: false });
   }),
 );
+
+test(
+  'a worker of 0.6.0 stops a cancelled job, and continues',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    await using released = new (await releasedClient('5289e1b'))({ hosts: cluster.node(1).address });
+    const client = cluster.client();
+    const group = client.group('g');
+    const { id } = await client.produce({ namespace: '/a', data: 'long' });
+    const outcomes: string[] = [];
+    const stop = startWorker(released.group('g'), async (delivery) => {
+      if (delivery.event.id !== id) return;
+      await aborted(delivery.signal);
+      await delivery.respond([{ namespace: '/result' }]).catch(({ code }) => outcomes.push(code));
+    });
+    await reaches(group, { inFlight: 1 });
+    await client.produce({ namespace: '/a' });
+    assert.equal(await group.cancel(id), 'cancelled');
+    await reaches(group, { acknowledged: 1, backlog: 0, redelivered: 0 });
+    await stop();
+    assert.deepEqual(outcomes, ['DELIVERY_EXPIRED']);
+  }),
+);

@@ -3,7 +3,7 @@ import { after, before, describe, it } from 'node:test';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { toArray } from '../../cluster/compat/to-array.js';
-import { firstBatchId } from '../../support/ids.js';
+import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
@@ -169,5 +169,52 @@ describe('a permission that names consumer groups', () => {
       { actions: ['read'], groups: [...'abcdefghijklmnopq'] },
     ];
     for (const grant of grants) await assert.rejects(keyWith(grant), { code: 'INVALID_ARGUMENT', message: /\.groups/ });
+  });
+
+  it('reveals and cancels no job of another consumer group or namespace', async () => {
+    const [mine, secret] = [await admin.produce({ namespace: '/ann/1' }), await admin.produce({ namespace: '/bob/1' })];
+    await admin.group('wide', { glob: ['/ann/*', '/bob/*'], start: 'beginning' }).create();
+    await admin.group('narrowed', { glob: ['/ann/*', '/bob/*'] }).create();
+    for await (const delivery of admin.group('narrowed').deliveries()) {
+      await delivery.park('later');
+      if (delivery.event.id === secret.id) break;
+    }
+    await admin.group('narrowed').set({ glob: '/ann/*' });
+    const failureOf = (call: Promise<unknown>, id: string) =>
+      call.then(assert.fail, ({ code, message }) => `${code} ${message.replace(id, 'ID')}`);
+
+    const byNamespace = await keyWith({ actions: ['read', 'manage'], namespaces: ['/ann/**'] });
+    const byGroup = await keyWith({ actions: ['read', 'manage'], groups: ['narrowed'] });
+    const { client: producer, secret: appendKey } = await keyWith({ actions: ['read', 'append'] });
+    for (const call of ['job', 'cancel']) {
+      const group = byNamespace.client.group('narrowed');
+      assert.equal(
+        await failureOf(group[call](secret.id), secret.id),
+        await failureOf(group[call](FUTURE_ID), FUTURE_ID),
+      );
+      await assert.rejects(byNamespace.client.group('wide')[call](mine.id), { message: /"wide" not found/ });
+      await assert.rejects(byGroup.client.group('wide')[call](mine.id), DENIED);
+    }
+    await assert.rejects(producer.group('wide').cancel(mine.id), DENIED);
+    const groupsOf = async (key: string, id: string) =>
+      JSON.parse((await http(1, key, `streams/jobs/events/${id}/jobs`)).text).jobs.map(({ group }) => group);
+    assert.deepEqual(await groupsOf(byNamespace.secret, secret.id), []);
+    assert.deepEqual(await groupsOf(byGroup.secret, mine.id), ['narrowed']);
+    assert.ok((await groupsOf(appendKey, secret.id)).includes('wide'));
+    assert.equal(await byNamespace.client.group('narrowed').cancel(mine.id), 'cancelled');
+    assert.deepEqual(
+      [(await admin.group('narrowed').job(secret.id)).state, (await admin.group('wide').job(mine.id)).state],
+      ['parked', 'waiting'],
+    );
+
+    const { secret: worker } = await keyWith(
+      { actions: ['consume'], groups: ['wide'] },
+      { actions: ['append'], namespaces: ['/ann/**'] },
+    );
+    const ack = async (body: object) => JSON.parse((await http(2, worker, 'streams/jobs/groups/wide/ack', body)).text);
+    const pulled = await http(2, worker, 'streams/jobs/groups/wide/pull', { limit: 1, waitMs: 9000 });
+    const acknowledge = [JSON.parse(pulled.text).deliveries[0].deliveryId];
+    assert.equal((await ack({ acknowledge, events: [{ namespace: '/bob/x/y' }] })).code, 'PERMISSION_DENIED');
+    assert.equal((await ack({ acknowledge, events: [{ namespace: '/ann/x/y' }] })).count, 1);
   });
 });

@@ -29,7 +29,7 @@ test('parks only the events that crash an HTTP worker', async () => {
   for (let pulls = 0; pulls < 60; pulls++) {
     const [pulled] = await Promise.all([consumers.pull('a', { limit: 100, waitMs: 50 }), group.cluster.advance(100)]);
     if (!pulled.some(isPoison))
-      await group.run(consumers.settle('a', { acknowledged: idsOf(pulled), refused: [], extended: [] }));
+      await group.run((await consumers.pulled('a')).settle({ acknowledged: idsOf(pulled), refused: [], extended: [] }));
   }
   assert.deepEqual([group.state.acknowledged, group.state.parked], [18, 2]);
 });

@@ -108,6 +108,7 @@ export async function randomDeliveries(
       [4, () => respond((id) => ({ refused: [{ id, parkedFor: 'invalid' }] }))],
       [6, () => start(group.unpark(below(3) > 0, () => below(3) > 0))],
       [3, () => start(limitRate(pick([0, 1, 5])))],
+      [6, () => start(group.cancel(group.stream.state.lastCounter - below(8)))],
     );
   const actions = weighted.flatMap(([weight, action]) => new Array<typeof action>(weight).fill(action));
 

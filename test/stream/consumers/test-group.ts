@@ -1,5 +1,5 @@
-import { present } from '../../../src/base/index.js';
-import type { Event } from '../../../src/event/index.js';
+import { actorId, counter, type JobState, present } from '../../../src/base/index.js';
+import type { Event, EventId } from '../../../src/event/index.js';
 import { parkedEventOf } from '../../../src/event/index.js';
 import {
   type ConsumerGroup,
@@ -14,6 +14,7 @@ import type {
   ConsumerHandle,
   ConsumerPort,
   Delivery,
+  JobInfo,
   Settlement,
   Stream,
 } from '../../../src/stream/index.js';
@@ -147,6 +148,20 @@ export class TestGroup {
   async retain(maxEvents: number): Promise<void> {
     await this.run(this.stream.changeSettings({ maxEvents }));
     await this.cluster.advance(1500);
+  }
+
+  /** Neither this method nor the next advances time. */
+  async job(at: number): Promise<JobInfo | undefined> {
+    return await this.stream.consumers.single.get('a', await this.idAt(at), () => true);
+  }
+
+  async cancel(at: number): Promise<JobState | undefined> {
+    return await this.stream.consumers.single.cancel('a', await this.idAt(at), () => true);
+  }
+
+  private async idAt(at: number): Promise<EventId> {
+    const sought = counter(Math.max(1, at));
+    return (await this.stream.events.locate(sought))?.id ?? { counter: sought, actor: actorId(1) };
   }
 
   async erase(glob: string): Promise<void> {

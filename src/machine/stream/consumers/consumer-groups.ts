@@ -16,6 +16,7 @@ import {
 import {
   compacted,
   type LedgerSpan,
+  missedSpansOf,
   retainedFrom,
   withEntries,
   withLedger,
@@ -93,6 +94,17 @@ export class ConsumerGroups {
     return group && this.viewOf(group);
   }
 
+  /** Returns the current state of a consumer group as a lookup, whose lists have only the entries for one counter. */
+  byCounter(name: string): ((counter: number) => ConsumerGroup) | undefined {
+    const group = this.groups.get(groupKey(name));
+    if (group === undefined) return undefined;
+    return (counter) => ({
+      ...group,
+      settled: rangeAt(group.settled, counter) === undefined ? [] : [[counter, counter]],
+      failed: entriesOf(group.failed, [counter, counter]),
+    });
+  }
+
   get size(): number {
     return this.groups.size;
   }
@@ -154,7 +166,7 @@ export class ConsumerGroups {
     } else if (group === undefined) {
       // Another client deleted the consumer group in the meantime.
     } else if (change.action === 'set' && change.expiring !== undefined) {
-      const added = change.expiring.filter((copy) => isIn(group.replays, copy));
+      const added = change.expiring.filter((copy) => isIn(group.replays, copy) && !isIn(group.cancelled ?? [], copy));
       const all = [...new Set(added.concat(group.expiring ?? []))].sort((left, right) => left - right);
       this.groups.set(key, withExpiring(group, all));
     } else if (change.action === 'set' && change.plannedLoss !== undefined) {
@@ -168,7 +180,7 @@ export class ConsumerGroups {
       const next = { ...withPause(withOrigin(moved, change), isPaused), ...changed(group, change) };
       this.groups.set(key, withCompactLedger(known === undefined ? next : { ...next, known }));
     } else if (change.action === 'reset') {
-      const { start: _, ledger: __, ...kept } = withExpiring(withCursors(group, []), []);
+      const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withCursors(group, []), []);
       const { position, start } = change;
       this.groups.set(key, { ...kept, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
@@ -209,7 +221,7 @@ export class ConsumerGroups {
       next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
-    this.groups.set(key, withCompactLedger(withoutEndedReplays(next, progress)));
+    this.groups.set(key, withCompactLedger(withCancellations(withoutEndedReplays(next, progress), progress)));
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
@@ -224,7 +236,7 @@ export class ConsumerGroups {
     return isChanged;
   }
 
-  /** Settles a range without unfinished events in every consumer group, so that its removal does not count as a loss. */
+  /** Settles a range without unfinished events in every consumer group, so that its removal is not a loss. */
   settleAll([first, last]: CounterRange): void {
     for (const [key, group] of this.groups) {
       const ranges = withRange(group.settled, [first, last]);
@@ -301,12 +313,13 @@ function withLazyLists(group: StoredGroup): ConsumerGroup {
 function failedAfter(
   before: StoredGroup,
   { position, settled, replays, deferred }: StoredGroup,
-  progress: Pick<GroupProgress, 'settled' | 'failed' | 'replayed' | 'detached'>,
+  progress: Pick<GroupProgress, 'settled' | 'failed' | 'replayed' | 'detached' | 'cancelled'>,
   uncheckedThrough = ALL_COUNTERS[1],
 ): CounterTree<FailedEvent> {
   let { failed } = before;
   for (const event of progress.failed) failed = withEntry(failed, event);
   for (const range of progress.detached ?? []) failed = withoutEntries(failed, range);
+  for (const range of progress.cancelled ?? []) failed = withoutEntries(failed, range);
   if (failed === undefined) return undefined;
   let cursors: ReadonlySet<number> | undefined;
   const isCursor = (counter: number): boolean => {
@@ -346,13 +359,12 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
     ranges: [[0, position], ...entriesOf(settled)],
     ...keys,
   };
-  const next = withLedger(
-    group,
-    withEntries(
-      group.ledger,
-      [kept, missed].flatMap((entry) => entry ?? []),
-    ),
+  const ledger = withEntries(
+    group.ledger,
+    [kept, missed].flatMap((entry) => entry ?? []),
   );
+  // The position can pass a cancelled job that the filter no longer selects, which would later count as missed.
+  const next = withLedger(group, kept && group.cancelled ? withSettled(ledger, group.cancelled) : ledger);
   if (rewindTo === undefined) return next;
   return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
 }
@@ -410,11 +422,26 @@ function withExpiring({ expiring: _, ...group }: StoredGroup, expiring: readonly
   return expiring.length === 0 ? group : { ...group, expiring };
 }
 
-function withoutEndedReplays(group: StoredGroup, progress: Pick<GroupProgress, 'replayed' | 'expired'>): StoredGroup {
+function withoutEndedReplays(group: StoredGroup, progress: GroupProgress): StoredGroup {
   if (group.expiring === undefined) return group;
-  const [settled, counted] = [mergeRanges(progress.replayed ?? []), new Set(progress.expired)];
+  const settled = mergeRanges([...(progress.replayed ?? []), ...(progress.cancelled ?? [])]);
+  const counted = new Set(progress.expired);
   const left = group.expiring.filter((copy) => !isIn(settled, copy) && !counted.has(copy));
   return withExpiring(group, left);
+}
+
+/** The position also ends the cancellations that no runner reads, for example because their events were erased. */
+function withCancellations(stored: StoredGroup, progress: GroupProgress): StoredGroup {
+  if ((stored.cancelled ?? progress.cancelled) === undefined) return stored;
+  const { cancelled: before = [], ...group } = stored;
+  const added = progress.cancelled === undefined ? before : mergeRanges([...before, ...progress.cancelled]);
+  let cancelled = without(added, progress.discarded ?? []);
+  const through = settledThrough(group);
+  if ((cancelled[0]?.[0] ?? through) <= through) {
+    const unfinished = mergeRanges([...group.replays, ...missedSpansOf(group.ledger).flatMap(({ ranges }) => ranges)]);
+    cancelled = without(cancelled, without([[0, through]], unfinished));
+  }
+  return cancelled.length === 0 ? group : { cancelled, ...group };
 }
 
 type NewGeneration = Pick<StoredGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;

@@ -46,6 +46,10 @@ export interface GroupProgress {
   readonly countedBefore?: number;
   readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
+  /** Adds to the state's field of this name. Requires cluster version 8, as does `discarded`. */
+  readonly cancelled?: readonly CounterRange[];
+  /** The cancelled jobs that this update settles. */
+  readonly discarded?: readonly CounterRange[];
   readonly reports?: readonly AttemptReport[];
   /** Replaces all other fields if `group` is empty. */
   readonly projection?: SharedCheckpoint;

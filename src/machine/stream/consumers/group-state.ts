@@ -92,6 +92,11 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly rateUsage?: RateUsage;
   readonly parkedLoss?: ParkedLoss;
   readonly plannedLoss?: PlannedLoss;
+  /**
+   * The counters of cancelled events and copies that are still unsettled, being replayed or missed. None of them may be
+   * delivered. Requires cluster version 8.
+   */
+  readonly cancelled?: readonly CounterRange[];
 }
 
 /** A consumer group whose events the stream's leader sends to a URL. */

@@ -22,6 +22,8 @@ export interface ScheduleState {
   readonly addedIndex: number;
   /** The index of the last record that took events off the schedule. */
   readonly updatedIndex: number;
+  /** The due copies from this counter on have their original as their parent. Requires cluster version 8. */
+  readonly linkedFrom?: number;
 }
 
 /**
@@ -36,6 +38,8 @@ export interface ScheduleUpdate {
   readonly next?: ScheduleKey;
   /** If present, the update advances recurring schedules instead, and has no keys. */
   readonly runs?: readonly RecurringRun[];
+  /** Set in the first release whose copies have a parent. */
+  readonly startsLinks?: true;
 }
 
 export interface RecurringRun {
@@ -72,13 +76,14 @@ const EMPTY: ScheduleState = {
 /** Applies an events record. The state is undefined until the stream has an event with a delivery time. */
 export function scheduleAfter(
   before: ScheduleState | undefined,
-  { payload, index }: CommittedRecord,
+  { payload, index, firstCounter }: CommittedRecord,
 ): ScheduleState | undefined {
   let state = before;
   for (const part of schedulePartsIn(payload)) {
     const update = part.header.flags === SCHEDULE_FLAG ? decodeScheduleUpdate(part.body) : undefined;
     if (update === undefined) state = added(state ?? EMPTY, scheduledIn(part), index);
     else if (update.runs === undefined) state = updated(state ?? EMPTY, update, index);
+    if (update?.startsLinks) state &&= { linkedFrom: firstCounter, ...state };
   }
   return state;
 }

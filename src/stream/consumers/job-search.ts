@@ -1,0 +1,164 @@
+import type { JobState } from '../../base/index.js';
+import {
+  ANY_NAMESPACE,
+  type Event,
+  type EventId,
+  formatEventId,
+  isDueNamespace,
+  type ParkedEvent,
+  parkedEventOf,
+} from '../../event/index.js';
+import { type ConsumerGroup, isIn } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
+import { compileStoredFilter } from '../../wire/index.js';
+import { firstOf } from '../base/stream-group.js';
+import { childrenOf } from '../lookup/descendants.js';
+import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.js';
+import type { EventLookup } from '../lookup/event-lookup.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
+import { findUnlinkedCopy } from '../schedule/find-due-copy.js';
+import { PendingEvents } from '../schedule/pending-events.js';
+import { cancelledNamespace, generationOf } from './cancel-marker.js';
+import { DeliveryHistory } from './delivery-history.js';
+import { groupFilter } from './group-filters.js';
+import type { Status } from './job-list.js';
+import type { JobInfo } from './jobs.js';
+import { outcomesIn } from './ledger-filter.js';
+import { unknownGroup } from './local-group.js';
+import { parkedNamespaces } from './parked.js';
+import { EventSet } from './tally.js';
+
+export interface JobSource {
+  readonly log: ScannedLog;
+  readonly events: EventLookup;
+  readonly clock: Clock;
+}
+
+/** A job can have several places in the log: the event or its due copy, and parked copies. */
+export interface FoundJob {
+  readonly info: JobInfo;
+  /** The state on which the result is based. Its `settled` and `failed` are incomplete. */
+  readonly group: ConsumerGroup;
+  /** The counters at which the job is unsettled, being replayed or missed. */
+  readonly open: readonly number[];
+  /** The counters of its copies that are parked. */
+  readonly parked: readonly number[];
+}
+
+interface Places {
+  /** Undefined if it is not retained or not selected. */
+  readonly own: QueuedEvent | undefined;
+  readonly copies: readonly ParkedEvent[];
+  /** Whether it was cancelled in this generation, or while it was scheduled. */
+  readonly isCancelled: boolean;
+}
+
+type StateAt = (counter: number) => ConsumerGroup;
+
+const AT_REST = { attempt: 0, lastError: '', nextTryMs: 0, consumer: '' };
+
+/**
+ * Finds a job on the leader, with a number of reads that does not depend on the backlog. Returns undefined unless the
+ * consumer group selects the event, or has a parked copy of it. `statusInMemory` is that of a job that has run.
+ */
+export async function findJob(
+  source: JobSource,
+  { name, settings }: ConsumerGroup,
+  id: EventId,
+  statusInMemory: () => Status | undefined,
+): Promise<FoundJob | undefined> {
+  const { log, events, clock } = source;
+  const { group } = log;
+  const stored = await eventAt(log, compileStoredFilter(settings.filter), id.counter);
+  const original = stored?.id.actor === id.actor && !isDueNamespace(stored.namespace) ? stored : undefined;
+  const schedule = new PendingEvents({ ...log, events }, log.slices);
+  const isPending = isScheduled(original) && (await schedule.has([original?.deliverAt ?? 0, id.counter]));
+  // A job leaves the memory when its outcome is committed, so the state must then include that commit.
+  const known = statusInMemory();
+  await group.state.reached(group.commitIndex);
+  const stateAt = group.state.machine.groups.byCounter(name);
+  if (stateAt === undefined) throw unknownGroup(name);
+  const state = stateAt(id.counter);
+  if (isPending && original !== undefined) {
+    const status = { ...AT_REST, state: 'scheduled', attempt: 1, nextTryMs: original.deliverAt ?? 0 } as const;
+    return { info: infoOf(original, status), group: state, open: [], parked: [] };
+  }
+  const places = await placesOf(log, state, id, original);
+  const event = original ?? places.copies.at(-1)?.event ?? (places.own && { ...places.own, id });
+  if (event === undefined) return undefined;
+  const { status, ...counters } = classify(places, stateAt, known, clock);
+  return { info: infoOf(event, status), group: state, ...counters };
+}
+
+async function placesOf(log: ScannedLog, state: ConsumerGroup, id: EventId, original?: Event): Promise<Places> {
+  const [parked, markers] = [parkedNamespaces(state.name), cancelledNamespace(state.name)];
+  const isPlace = (name: string): boolean => isDueNamespace(name) || parked.matches(name) || name === markers;
+  const copies: ParkedEvent[] = [];
+  let due: number | undefined;
+  let isCancelled = false;
+  for (const child of await childrenOf(log, id, isPlace)) {
+    if (isDueNamespace(child.namespace)) due = child.id.counter;
+    else {
+      const event = await eventAt(log, { namespaces: ANY_NAMESPACE }, child.id.counter);
+      if (event?.namespace === markers) isCancelled ||= generationOf(event) === state.generation;
+      else if (event !== undefined) copies.push(parkedEventOf(event));
+    }
+  }
+  if (original !== undefined && !isScheduled(original)) return { own: original, copies, isCancelled };
+  if (original !== undefined || id.counter < firstOf(log.group).firstCounter)
+    due ??= (await findUnlinkedCopy(log, id, original))?.id.counter;
+  const own = due === undefined ? undefined : await eventAt(log, groupFilter(state.settings.filter), due);
+  isCancelled ||= original !== undefined && due === undefined;
+  return { own: own?.original?.id.actor === id.actor ? own : undefined, copies, isCancelled };
+}
+
+function classify(
+  { own, copies, isCancelled }: Places,
+  stateAt: StateAt,
+  known: Status | undefined,
+  clock: Clock,
+): Pick<FoundJob, 'open' | 'parked'> & { readonly status: Omit<JobInfo, 'id' | 'namespace' | 'type'> } {
+  const { ledger, replays, unparked, cancelled = [] } = stateAt(0);
+  const at = own?.id.counter ?? 0;
+  const outcome = own === undefined || isIn(cancelled, at) ? 'settled' : outcomesIn(ledger)(own);
+  const isUnsettled = own !== undefined && outcome === 'open' && EventSet.unsettled(stateAt(at), at, at).has(own);
+  const replaying = copies.map(({ copyId }) => copyId.counter).filter((copy) => isIn(replays, copy));
+  const waiting = [...(isUnsettled ? [at] : []), ...replaying.filter((copy) => !isIn(cancelled, copy))];
+  const parked = copies.filter(({ copyId }) => !isIn(unparked, copyId.counter));
+  const open = outcome === 'missed' ? [at, ...waiting] : waiting;
+  const counters = { open, parked: parked.map(({ copyId }) => copyId.counter) };
+  const [next, copy] = [waiting[0], parked.at(-1)];
+  if (next !== undefined) return { status: known ?? storedStatus(stateAt(next), clock), ...counters };
+  if (copy !== undefined) {
+    const failure = { attempt: copy.attempts, lastError: copy.reason, copyId: formatEventId(copy.copyId) };
+    return { status: { ...AT_REST, state: 'parked', ...failure }, ...counters };
+  }
+  const state: JobState = open.length > 0 ? 'missed' : isCancelled ? 'cancelled' : 'finished';
+  return { status: { ...AT_REST, state, attempt: state === 'missed' ? 1 : 0 }, ...counters };
+}
+
+function storedStatus({ failed: [failure] }: ConsumerGroup, clock: Clock): Status {
+  if (failure === undefined) return { ...AT_REST, state: 'waiting', attempt: 1 };
+  const { failures, isPostponed, retryAtMs } = DeliveryHistory.from(failure, clock);
+  const status = { ...AT_REST, state: failures > 0 ? 'retrying' : 'waiting', attempt: failures + 1 } as const;
+  const leftMs = retryAtMs - clock.nowMs();
+  if (leftMs <= 0) return status;
+  return { ...status, reason: isPostponed ? 'postponed' : 'backoff', nextTryMs: Math.round(clock.utcMs() + leftMs) };
+}
+
+export function infoOf(
+  { id, namespace, type = '' }: Event,
+  status: Omit<JobInfo, 'id' | 'namespace' | 'type'>,
+): JobInfo {
+  return { id: formatEventId(id), namespace, type, ...status };
+}
+
+function isScheduled(event: Event | undefined): boolean {
+  return event?.deliverAt !== undefined && event.deliverAt > event.timestampMs;
+}
+
+/** Unlike `EventLookup.get`, this applies a filter as the feed does, which ignores added tags. */
+async function eventAt(log: ScannedLog, filter: GroupFilter, counter: number): Promise<QueuedEvent | undefined> {
+  for await (const { events } of scanLog(log, filter, [counter, counter])) if (events.length > 0) return events[0];
+  return undefined;
+}

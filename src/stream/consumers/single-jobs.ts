@@ -1,0 +1,146 @@
+import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.js';
+import { type EventId, formatEventId } from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  type GroupProgress,
+  isIn,
+  mergeRanges,
+  type Unparking,
+  without,
+} from '../../machine/stream/index.js';
+import type { SubmittedBatch } from '../base/ports.js';
+import { firstOf } from '../base/stream-group.js';
+import { RETRIED } from '../event-index/index.js';
+import type { QueuedEvent } from '../lookup/due-copies.js';
+import { cancelMarker } from './cancel-marker.js';
+import { openFilter } from './group-filters.js';
+import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js';
+import type { JobInfo } from './jobs.js';
+import { type LocalGroup, unknownGroup } from './local-group.js';
+import { parkedCopies } from './parked.js';
+import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './tally.js';
+
+interface SingleJobsOptions extends JobSource {
+  readonly log: CountedLog;
+  readonly localOf: (name: string) => LocalGroup;
+  readonly catchUp: (name: string) => Promise<unknown> | undefined;
+  readonly serially: <Result>(run: () => Promise<Result>) => Promise<Result>;
+  readonly commit: (
+    term: Term,
+    state: ConsumerGroup,
+    progress: Partial<GroupProgress>,
+    batch: SubmittedBatch,
+  ) => Promise<Proposed>;
+}
+
+type IsVisible = (event: { readonly namespace: string }) => boolean;
+
+/** Finds and cancels any job of a consumer group, on the leader. No call starts a runner. */
+export class SingleJobs {
+  private readonly options: SingleJobsOptions;
+
+  constructor(options: SingleJobsOptions) {
+    this.options = options;
+  }
+
+  /** Undefined if the consumer group has no such job. */
+  async get(name: string, id: EventId, isVisible: IsVisible): Promise<JobInfo | undefined> {
+    await this.options.log.index.admit(RETRIED);
+    await this.options.catchUp(name);
+    const found = await this.find(name, id);
+    return found !== undefined && isVisible(found.info) ? found.info : undefined;
+  }
+
+  /** Returns the resulting state, or undefined like {@link get}. */
+  async cancel(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
+    const { log, serially, localOf } = this.options;
+    // A caller that may not see the job must not delay its outcome either.
+    const { state } = (await this.get(name, id, isVisible)) ?? {};
+    if (state === undefined || state === 'scheduled' || state === 'cancelled' || state === 'finished') return state;
+    return await serially(async () => {
+      const { term } = log.group;
+      await log.group.confirmReadIndex();
+      log.group.requireSpace('events');
+      return await localOf(name).withoutOutcomes(id.counter, async () => {
+        const found = await this.find(name, id);
+        if (found === undefined || found.open.length + found.parked.length === 0) return found?.info.state;
+        await this.commitCancellation(term, id, found);
+        return 'cancelled';
+      });
+    });
+  }
+
+  /** The oldest jobs that have not been delivered yet, as far as a brief search finds them. */
+  async waiting(name: string, limit: number, isVisible: IsVisible): Promise<JobInfo[]> {
+    const { log, clock, localOf, catchUp } = this.options;
+    await catchUp(name);
+    const state = this.stateOf(name);
+    const { lastCounter } = log.group.state.machine;
+    const set = EventSet.unsettled(state, firstOf(log.group).firstCounter, lastCounter);
+    const heads = localOf(name).runner?.waits.heads ?? [];
+    const delivered = new Set(heads.flatMap(({ key, lease, history }) => ((lease ?? history) ? key : [])));
+    for (const [key] of state.failed) delivered.add(key);
+    const isWaiting = (event: QueuedEvent): boolean => set.has(event) && !delivered.has(event.id.counter);
+    const untilMs = clock.nowMs() + LIMITS.backlogWaitMs;
+    const found: QueuedEvent[] = [];
+    const hasMore = (): boolean => found.length < limit && clock.nowMs() < untilMs && log.group.role === 'leader';
+    for (let range = overlap(set.extent, [0, lastCounter]); range !== undefined && hasMore(); )
+      await scanToCount(log, openFilter(state), range, ({ events, through }) => {
+        found.push(...events.filter((event) => isWaiting(event) && isVisible(event)).slice(0, limit - found.length));
+        range = overlap(set.extent, [through + 1, lastCounter]);
+        return hasMore() && isIn(set.extent, through + 1);
+      });
+    const status = { state: 'waiting', attempt: 1, lastError: '', nextTryMs: 0, consumer: '' } as const;
+    return found.map((event) => infoOf({ ...event, ...event.original }, status));
+  }
+
+  private find(name: string, id: EventId): Promise<FoundJob | undefined> {
+    const state = this.stateOf(name);
+    const local = this.options.localOf(name);
+    return findJob(this.options, state, id, () => local.runner?.statusOf(state, id.counter));
+  }
+
+  private stateOf(name: string): ConsumerGroup {
+    const state = this.options.log.group.state.machine.groups.get(name);
+    if (state === undefined) throw unknownGroup(name);
+    return state;
+  }
+
+  private async commitCancellation(term: Term, id: EventId, { group, open, parked }: FoundJob): Promise<void> {
+    const { log, commit, localOf } = this.options;
+    const cancelled = mergeRanges(open.map((counter) => [counter, counter]));
+    if (mergeRanges([...(group.cancelled ?? []), ...cancelled]).length > LIMITS.cancelledRanges)
+      throw limitReached(id, `${LIMITS.cancelledRanges} cancelled jobs await their turn; let the consumers catch up`);
+    const unparking = parked.length > 0 && (await this.dropping(group, parked));
+    if (unparking && mergeRanges([...group.unparked, ...unparking.copies]).length > LIMITS.unparkedRanges)
+      throw limitReached(id, 'too many parked events lie between dropped ones; replay or drop the oldest first');
+    const progress = { cancelled, ...(unparking && { unparking }) };
+    const { index } = await commit(term, group, progress, { body: cancelMarker(group, id), isOwn: true });
+    await log.group.state.reachedByProposal(index);
+    const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
+    if (generation === group.generation) localOf(group.name).runner?.cancel(cancelled);
+  }
+
+  /** Extends the range of each copy to the next unparked ones if no other copy is in between, so that they merge. */
+  private async dropping({ name, unparked }: ConsumerGroup, parked: readonly number[]): Promise<Unparking> {
+    const { log } = this.options;
+    const copies: CounterRange[] = parked.map((copy) => [copy, copy]);
+    const gaps = without(rangeOf(1, log.group.state.machine.lastCounter), mergeRanges([...unparked, ...copies]));
+    const isAdjacent = ([first, last]: CounterRange): boolean =>
+      parked.includes(first - 1) || parked.includes(last + 1);
+    for (const gap of gaps.filter(isAdjacent)) if (!(await this.hasCopies(name, gap))) copies.push(gap);
+    return { copies: mergeRanges(copies), count: parked.length, lost: 0, isReplay: false };
+  }
+
+  private async hasCopies(name: string, range: CounterRange): Promise<boolean> {
+    for await (const page of parkedCopies({ ...this.options.log, limit: 1 }, name, range))
+      if (page.length > 0) return true;
+    return false;
+  }
+}
+
+function limitReached(id: EventId, reason: string): FlotillaError {
+  return new FlotillaError('LIMIT_REACHED', `job ${formatEventId(id)} was not cancelled, because ${reason}`);
+}

@@ -1,0 +1,228 @@
+/** Tests finding, cancelling and responding to one job through the client, the CLI, HTTP and WebSockets. */
+import assert from 'node:assert/strict';
+import { on, once } from 'node:events';
+import { after, test } from 'node:test';
+import { WebSocket } from 'ws';
+import { z } from 'zod';
+import { defineEvents } from '../../../src/client/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
+import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
+import { FUTURE_ID } from '../../support/ids.js';
+import { withTestCluster } from '../../support/in-memory.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+const HOUR_MS = 3_600_000;
+
+const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 2 });
+after(() => cluster.close());
+await cluster.start();
+const client = cluster.client();
+
+async function http(port: number, path: string, body?: object | string, headers = {}) {
+  const response = await fetch(`http://127.0.0.1:${port + 1000}/v1/streams/default${path}`, {
+    method: body === undefined ? 'GET' : 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: typeof body === 'object' ? JSON.stringify(body) : body,
+  });
+  return { status: response.status, body: await response.json() };
+}
+
+test(
+  'a cancellation aborts the handler, rejects its response, and is not a failure',
+  withTestCluster({ nodes: 3 }, async ({ connect, client }) => {
+    const events = defineEvents({ '/documents/{id}': { data: z.string() }, '/texts/{id}': { data: z.string() } });
+    const typed = connect().typed(events);
+    const { id } = await client.produce({ namespace: '/documents/1', data: '"scan"' });
+    const group = typed.group('ocr', { glob: '/documents/{id}' });
+    await client.group('other').create();
+    const reasons: unknown[] = [];
+    const stop = startWorker(
+      group,
+      async (delivery) => {
+        await aborted(delivery.signal);
+        reasons.push(delivery.signal.reason.reason);
+        await delivery
+          .respond([events.event('/texts/{id}', { id: 1 }, 'text')])
+          .finally(() => reasons.push('rejected'));
+      },
+      { consumerName: 'ocr-1', onFailure: (error) => reasons.push(error) },
+    );
+    await reaches(group, { inFlight: 1 });
+    const running = { id, namespace: '/documents/1', type: '', attempt: 1, lastError: '', consumer: 'ocr-1' };
+    assert.deepEqual(await group.job(id), { ...running, state: 'running' });
+    assert.deepEqual([await group.cancel(id), await group.cancel(id)], ['cancelled', 'cancelled']);
+    await stop();
+    assert.deepEqual(reasons, ['JOB_CANCELLED', 'rejected']);
+    assert.deepEqual(
+      [(await group.job(id)).state, (await client.group('other').job(id)).state],
+      ['cancelled', 'waiting'],
+    );
+    const stored = await toArray(client.read({ glob: ['/texts/*', '/$cancelled/ocr'], consistency: 'confirmed' }));
+    assert.deepEqual(
+      stored.map(({ namespace, parentId }) => [namespace, parentId]),
+      [['/$cancelled/ocr', id]],
+    );
+  }),
+);
+
+test(
+  'a handler that ignores its cancellation does not report a failure, and its command stores nothing',
+  withTestCluster({}, async ({ client }) => {
+    const { id } = await client.produce({ namespace: '/documents/1' });
+    const group = client.group('ocr', { glob: '/documents/*' });
+    const [{ opened, open }, failures] = [gate(), []];
+    const texts = client.aggregate('/texts/1', 0, (count) => count + 1);
+    const stop = startWorker(
+      group,
+      (delivery) => opened.then(() => texts.change(() => [{ namespace: '/texts/1' }], { delivery })),
+      {
+        onFailure: (error) => failures.push(error),
+      },
+    );
+    await reaches(group, { inFlight: 1 });
+    await group.cancel(id);
+    open();
+    await stop();
+    assert.deepEqual([failures, await texts.read()], [[], 0]);
+  }),
+);
+
+test(
+  'a scheduled job is found by its own id before and after it is due, and traces show it once',
+  withTestCluster({}, async ({ client, advanceTime }) => {
+    const group = client.group('mail');
+    await group.create();
+    const schedule = async () => (await client.produce({ namespace: '/mail', delayMs: HOUR_MS })).id;
+    const [due, withdrawn] = [await schedule(), await schedule()];
+    const { state, nextTryAt } = await group.job(due);
+    assert.deepEqual([state, nextTryAt], ['scheduled', new Date((await client.get(due)).deliverAt)]);
+    assert.equal(await group.cancel(due), 'scheduled');
+    await client.cancelScheduled(withdrawn);
+    await advanceTime(2 * HOUR_MS);
+    assert.deepEqual([(await group.job(due)).state, (await group.job(withdrawn)).state], ['waiting', 'cancelled']);
+    assert.equal((await client.trace(due)).events.length, 1);
+    await assert.rejects(client.cancelScheduled(due), { reason: 'ALREADY_DUE' });
+    assert.equal(await group.cancel(due), 'cancelled');
+    assert.equal((await group.info()).backlog, 0);
+  }),
+);
+
+test(
+  'an unknown or malformed id changes nothing',
+  withTestCluster({}, async ({ client }) => {
+    const [{ id }, other] = [await client.produce({ namespace: '/a' }), await client.produce({ namespace: '/b' })];
+    const group = client.group('g', { glob: '/a' });
+    await assert.rejects(group.job(id), { code: 'NOT_FOUND', message: /consumer group "g" not found/ });
+    await group.create();
+    for (const call of ['job', 'cancel']) {
+      for (const unknown of [other.id, FUTURE_ID, `${id.slice(0, -1)}9`, '999999.1'])
+        await assert.rejects(group[call](unknown), { code: 'NOT_FOUND', message: /has no job/ });
+      for (const malformed of [undefined, '', 'abc', 7, { id }, [id]])
+        await assert.rejects(group[call](malformed), { code: 'INVALID_ARGUMENT', message: /^id: / });
+    }
+    await assert.rejects(group.cancel(id, { dryRun: true }), { code: 'INVALID_ARGUMENT' });
+    assert.deepEqual([(await group.job(id)).state, (await client.stream()).events], ['waiting', 2]);
+  }),
+);
+
+for (const node of cluster.nodes) {
+  const { port } = node;
+
+  test(`the CLI and HTTP find and cancel jobs on node ${node.actor}`, async () => {
+    const name = `find-${port}`;
+    const ids: string[] = [];
+    for (const at of [1, 2, 3]) ids.push((await client.produce({ namespace: `/${name}/${at}` })).id);
+    await client.group(name, { glob: `/${name}/*` }).create();
+    const cli = (word: string, id: string) => cluster.command(node, ['group', 'jobs', word, name, id]);
+    assert.match((await cli('show', ids[0])).stdout, /state +waiting\nattempt +1\n$/);
+    assert.match((await cli('cancel', ids[0])).stdout, /^Cancelled job/);
+    const [{ deliveryId }] = (await http(port, `/groups/${name}/pull`, { limit: 1, waitMs: 9000 })).body.deliveries;
+    const idsOf = ({ body }) => body.jobs.map(({ id }) => id);
+    assert.deepEqual(idsOf(await http(port, `/groups/${name}/waiting`)), [ids[2]]);
+    const { body } = await http(port, `/events/${ids[1]}/jobs`);
+    assert.deepEqual(
+      body.jobs.map(({ group, state }) => [group, state]),
+      [[name, 'running']],
+    );
+    await http(port, `/groups/${name}/ack`, { acknowledge: [deliveryId] });
+    const late = await cli('cancel', ids[1]);
+    assert.deepEqual([late.code, /because it is finished/.test(late.stderr)], [5, true]);
+    assert.deepEqual((await http(port, `/groups/${name}/jobs/${ids[2]}/cancel`, {})).body, { state: 'cancelled' });
+    assert.equal((await http(port, `/groups/${name}/jobs/${ids[2]}`)).body.state, 'cancelled');
+    assert.equal((await http(port, `/groups/${name}/jobs/nonsense`)).status, 400);
+    const metric = new RegExp(`flotilla_consumer_group_acknowledged_total{[^}]*"${name}"[^}]*} 1\n`);
+    assert.match((await (await cluster.leader()).http('/metrics'))?.text ?? '', metric);
+  });
+
+  test(`an HTTP worker responds atomically on node ${node.actor}`, async () => {
+    const name = `http-${port}`;
+    const { id } = await client.produce({ namespace: `/${name}/job` });
+    const group = client.group(name, { glob: `/${name}/job` });
+    await group.create();
+    const [{ deliveryId }] = (await http(port, `/groups/${name}/pull`, { waitMs: 9000 })).body.deliveries;
+    const events = [{ namespace: `/${name}/result`, data: 1 }];
+    const ack = (body: object, headers?: object) =>
+      http(port, `/groups/${name}/ack`, { acknowledge: [deliveryId], events, ...body }, headers);
+    const conflict = { globs: [`/${name}/job`] };
+    assert.equal((await ack({ conditions: [conflict] })).status, 412);
+    assert.equal((await ack({}, { 'append-condition': JSON.stringify(conflict) })).status, 400);
+    for (const invalid of [
+      { events: [] },
+      { events: [{ namespace: '/$parked/x' }] },
+      { events: [{ namespace: '/a', durable: false }] },
+      { events: undefined, conditions: [conflict] },
+      { acknowledge: [] },
+      { extend: [deliveryId + 1] },
+      { idempotencyKey: '' },
+    ])
+      assert.equal((await ack(invalid)).status, 400, JSON.stringify(invalid));
+    assert.equal((await group.job(id)).state, 'running');
+
+    const exact = `{"namespace":"/${name}/result","data":12345678901234567890}`;
+    const text = `{"acknowledge":[${deliveryId}],"events":[${exact}]}`;
+    const respond = () => http(port, `/groups/${name}/ack`, text, { 'idempotency-key': name });
+    const [first, ...retries] = [...(await Promise.all([respond(), respond()])), await respond()];
+    assert.deepEqual(
+      [first.status, ...retries.map(({ body }) => body.firstId)],
+      [200, first.body.firstId, first.body.firstId],
+    );
+    for (const other of [{}, { idempotencyKey: name }]) assert.equal((await ack(other)).body.code, 'DELIVERY_EXPIRED');
+    const results = await toArray(client.read({ glob: `/${name}/result`, consistency: 'confirmed' }));
+    assert.deepEqual(
+      results.map((event) => [event.id, event.parentId, event.text()]),
+      [[first.body.firstId, id, '12345678901234567890']],
+    );
+    assert.equal((await group.job(id)).state, 'finished');
+  });
+
+  test(`a WebSocket worker responds, and retries on another connection, on node ${node.actor}`, async () => {
+    const name = `socket-${port}`;
+    const { id } = await client.produce({ namespace: `/${name}/job` });
+    await client.group(name, { glob: `/${name}/job` }).create();
+    let deliveryId: number | undefined;
+    const respond = async (): Promise<string> => {
+      const socket = new WebSocket(`ws://127.0.0.1:${port + 1000}/v1/streams/default/socket`);
+      await once(socket, 'open');
+      socket.send(JSON.stringify({ op: 'subscribe', id: 'a', group: name }));
+      for await (const [text] of on(socket, 'message')) {
+        const { op, deliveries, firstId, detail } = JSON.parse(String(text));
+        deliveryId ??= deliveries?.[0].deliveryId;
+        if (op === 'acked' || op === 'error') {
+          socket.terminate();
+          return firstId ?? assert.fail(detail);
+        }
+        const response = {
+          acknowledge: [deliveryId],
+          events: [{ namespace: `/${name}/result` }],
+          idempotencyKey: name,
+        };
+        if (deliveryId !== undefined) socket.send(JSON.stringify({ op: 'ack', id: 'a', ref: '1', ...response }));
+      }
+      return assert.fail('the socket has closed');
+    };
+    const firstId = await respond();
+    assert.equal(await respond(), firstId);
+    assert.equal((await until('it is readable', () => client.get(firstId))).parentId, id);
+  });
+}

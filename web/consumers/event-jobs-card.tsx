@@ -1,0 +1,38 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { href } from '../state/route.js';
+import { Card, Facts } from '../ui/layout.js';
+import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
+
+/** An event's job in each consumer group that selects it. */
+export function EventJobsCard({ path }: { path: { stream: string; id: string } }): VNode | null {
+  const { stream } = path;
+  const rights = useRights();
+  const { data } = useQuery(
+    [path],
+    (signal) => dataOf(api.GET('/v1/streams/{stream}/events/{id}/jobs', { params: { path }, signal })),
+    POLL_MS,
+  );
+  return (
+    <>
+      {data?.jobs.map(({ group: name, ...job }) => (
+        <Card
+          key={name}
+          title={`Job of ${name}`}
+          actions={rights.group('manage', stream, name) && <JobActions path={{ stream, name }} job={job} />}
+        >
+          <Facts
+            facts={{
+              'Consumer group': <a href={href(['streams', stream, 'groups', name])}>{name}</a>,
+              State: STATE_COLUMN.cell(job),
+              Attempt: job.attempt > 0 && ATTEMPT_COLUMN.cell(job),
+              'Last error': job.lastError !== '' && ERROR_COLUMN.cell(job),
+            }}
+          />
+        </Card>
+      ))}
+    </>
+  );
+}

@@ -1,0 +1,87 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import type { JobInfo, Named } from '../api/types.js';
+import { EventLink } from '../events/event-table.js';
+import { Namespace } from '../events/namespace.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { navigate, useRoute, withQuery } from '../state/route.js';
+import { Button } from '../ui/button.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { shortId } from '../ui/format.js';
+import { Card } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
+
+const GROUP = '/v1/streams/{stream}/groups/{name}';
+const SHOWN = 10;
+
+const EVENT_COLUMN: Column<JobInfo> = { title: 'Event', cell: ({ id }) => <EventLink id={id} /> };
+const NAMESPACE_COLUMN: Column<JobInfo> = {
+  title: 'Namespace',
+  class: 'namespace fill',
+  cell: ({ namespace }) => <Namespace name={namespace} />,
+};
+
+function useActions(path: Named): Column<JobInfo> | false {
+  const cell = (job: JobInfo): VNode => <JobActions path={path} job={job} />;
+  return useRights().group('manage', path.stream, path.name) && { title: 'Actions', class: 'row-actions', cell };
+}
+
+function loadJob(path: Named, id: string, signal?: AbortSignal): Promise<JobInfo> {
+  return dataOf(api.GET(`${GROUP}/jobs/{id}`, { params: { path: { ...path, id } }, signal }));
+}
+
+export function FindJobButton({ path }: { path: Named }): VNode {
+  const find = async (values: Values): Promise<string> => {
+    const { id, state } = await loadJob(path, values.text('id').trim());
+    navigate(withQuery({ job: shortId(id) }));
+    return `Job ${shortId(id)} is ${state}`;
+  };
+  return (
+    <FormButton label="Find job" submit="Find" icon="search" run={find}>
+      <TextField label="Event id" name="id" placeholder="12345.1" required />
+    </FormButton>
+  );
+}
+
+/** Shows the job named by the `job` parameter. */
+export function FoundJobCard({ path }: { path: Named }): VNode | null {
+  const id = useRoute().query.get('job');
+  return id === null || !/^\d/.test(id) ? null : <JobCard key={id} path={path} id={id} />;
+}
+
+function JobCard({ path, id }: { path: Named; id: string }): VNode {
+  const query = useQuery([path, id], (signal) => loadJob(path, id, signal), POLL_MS);
+  const columns = [
+    EVENT_COLUMN,
+    { ...NAMESPACE_COLUMN, class: 'namespace' },
+    STATE_COLUMN,
+    ATTEMPT_COLUMN,
+    ERROR_COLUMN,
+  ];
+  const actions = useActions(path);
+  return (
+    <Card title={`Job ${id}`} actions={<Button label="Hide" onClick={() => navigate(withQuery({ job: '' }))} />}>
+      <Loaded query={query}>{(job) => <Table columns={[...columns, actions]} rows={[job]} />}</Loaded>
+    </Card>
+  );
+}
+
+export function WaitingCard({ path }: { path: Named }): VNode {
+  const params = { path, query: { limit: SHOWN } };
+  const query = useQuery([path], (signal) => dataOf(api.GET(`${GROUP}/waiting`, { params, signal })), POLL_MS);
+  const columns = [EVENT_COLUMN, NAMESPACE_COLUMN, useActions(path)];
+  return (
+    <Card title="Next waiting jobs">
+      <Loaded query={query}>
+        {({ jobs }) => (
+          <Table columns={columns} rows={jobs} rowKey={({ id }) => id} empty={<Empty title="No job is waiting" />} />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
