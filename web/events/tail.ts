@@ -12,6 +12,10 @@ const RETRY_MS = 1000;
 const SILENCE_MS = 40_000;
 /** Above this rate, the tail samples the end of the stream instead of falling behind. */
 const CHARACTERS_PER_SECOND = 8_000_000;
+/** An id without data, which the parser discards. It advances the position while nothing matches the filter. */
+const CHECKPOINT = /(?<=id: )\d+(?=\n\n)/g;
+/** Enough to hold a checkpoint that is split between two chunks. */
+const OVERLAP_CHARACTERS = 40;
 
 export interface TailState {
   /** Newest first. */
@@ -75,6 +79,7 @@ export class Tail {
     const watch = (): number => setTimeout(() => connection.abort(), SILENCE_MS);
     let watchdog = watch();
     let second = { endMs: 0, characters: 0 };
+    let recent = '';
     // The events requested with `last` are exempt from the rate limit. Otherwise large ones could make the tail skip
     // ahead forever.
     const exemptUntil = this.received + (this.start.last ?? 0);
@@ -87,6 +92,9 @@ export class Tail {
         if (performance.now() > second.endMs) second = { endMs: performance.now() + 1000, characters: 0 };
         if (this.received >= exemptUntil) second.characters += text.length;
         parser.feed(text);
+        recent = recent.slice(-OVERLAP_CHARACTERS) + text;
+        const checkpoint = recent.match(CHECKPOINT)?.at(-1) ?? '';
+        if (checkpoint > (this.start.startAfter ?? '')) this.start = { startAfter: checkpoint };
         if (second.characters > CHARACTERS_PER_SECOND) return this.jumpToEnd(1);
       }
     } finally {

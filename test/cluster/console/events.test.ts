@@ -8,6 +8,8 @@ import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { consoleUrl, MARKUP } from '../../support/browser/tab.js';
+import { isRemoved } from '../../support/clients/removed-event.js';
+import { until } from '../../support/until.js';
 
 const shell = async (command: string): Promise<string> => (await promisify(exec)(command)).stdout;
 const orders = (newest: number, count: number): string[] =>
@@ -225,6 +227,24 @@ describe('events in the console', () => {
     await tab.sees('/large/12');
     await tab.sees('Skipped some events');
     assert.equal(await tab.row('/large/11').count(), 0);
+  });
+
+  it('resumes a tail without a gap, although retention has deleted its last event', async () => {
+    const client = cluster().client({ stream: 'quiet' });
+    await client.createStream('quiet', { maxEvents: 100 });
+    const { id } = await client.produce({ namespace: '/alarms/1' });
+    await using tab = await open('#/streams/quiet/events?live=true&glob=/alarms/*');
+    await tab.lists(['/alarms/1']);
+    await client.append(orders(1000, 1000).map((namespace) => ({ namespace })));
+    await until('retention has deleted the alarm', () => isRemoved(client, id));
+    // This event has no position, and shows that the page has read what came before it.
+    await client.publish([{ namespace: '/alarms/seen' }]);
+    await tab.lists(['/alarms/seen', '/alarms/1']);
+    await cluster().node(1).kill('SIGTERM');
+    await cluster().start();
+    await client.produce({ namespace: '/alarms/2' });
+    await tab.lists(['/alarms/2', '/alarms/seen', '/alarms/1']);
+    assert.equal(await tab.page.getByText('Skipped some events').count(), 0);
   });
 
   it('works with the keyboard alone, and remembers the theme', async () => {
