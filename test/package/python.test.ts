@@ -1,6 +1,6 @@
 /** Tests the proto files with an old code generator for another language: the Python one in Debian 12. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -27,6 +27,10 @@ async function prepare(cluster: Cluster, context: TestContext) {
   return { folder, blocks, enter };
 }
 
+function printed(program: CommandProcess, text: string): Promise<unknown> {
+  return until(`it prints ${text}`, () => program.stdout === text, { state: () => program.stderr });
+}
+
 test(
   'the Python example in docs/guides/other-languages.md appends, reads and joins a consumer group',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
@@ -42,17 +46,31 @@ test(
     const { folder } = await prepare(cluster, context);
     const client = cluster.client();
     const tail = new CommandProcess(PYTHON, [join(folder, 'follow.py')], {});
-    const printed = (text: string) =>
-      until(`it prints ${text}`, () => tail.stdout === text, { state: () => tail.stderr });
     const { id } = await client.produce({ namespace: '/alarms/1' });
-    await printed('/alarms/1\n');
+    await printed(tail, '/alarms/1\n');
     for (let batch = 0; batch < 50; batch++)
       await client.append(Array.from({ length: 20 }, () => ({ namespace: '/other' })));
     await until('retention has deleted the alarm', () => isRemoved(client, id));
     await cluster.node(1).kill('SIGTERM');
     await cluster.start();
     await client.produce({ namespace: '/alarms/2' });
-    await printed('/alarms/1\n/alarms/2\n');
+    await printed(tail, '/alarms/1\n/alarms/2\n');
+  }),
+);
+
+test(
+  'the Python tail continues on the next node if its own stops responding',
+  withReadyCluster({}, async (cluster, context) => {
+    const path = join((await prepare(cluster, context)).folder, 'follow.py');
+    const [paused, next] = [cluster.node(1), cluster.node(2)];
+    writeFileSync(path, readFileSync(path, 'utf8').replace(paused.address, `${paused.address}', '${next.address}`));
+    const client = cluster.client({ hosts: next.address });
+    const tail = new CommandProcess(PYTHON, [path], {});
+    await client.produce({ namespace: '/alarms/1' });
+    await printed(tail, '/alarms/1\n');
+    paused.pause();
+    await client.produce({ namespace: '/alarms/2' });
+    await printed(tail, '/alarms/1\n/alarms/2\n');
   }),
 );
 
