@@ -1,5 +1,5 @@
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
-import type { LookupFunction } from 'node:net';
+import { isIP, type LookupFunction } from 'node:net';
 import { LIMITS } from '../base/index.js';
 import { type CallOptions, POOL_THREADS, ThreadShare } from './thread-share.js';
 
@@ -21,6 +21,7 @@ export class NameLookups {
   }
 
   addressesOf(host: string, options: CallOptions, { family = 0, hints = 0 }: Family = {}): Promise<LookupAddress[]> {
+    if (isIP(host) !== 0) return this.resolve(host, { family, hints });
     return this.share.run(`${host} ${family} ${hints}`, () => this.resolve(host, { family, hints }), options);
   }
 

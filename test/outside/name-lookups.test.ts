@@ -102,6 +102,12 @@ test('a caller that leaves starts no call, and frees no thread that is still hel
   assert.deepEqual(started, ['held', 'next']);
 });
 
+test('an IP address needs no thread, so a listener does not wait for the names that hang', (context) => {
+  const { ask, running } = fixture(context, 1);
+  for (const host of ['held', '127.0.0.1', '::']) void ask(host);
+  assert.deepEqual(running(), ['held', '127.0.0.1', '::']);
+});
+
 test('requests to a bucket share a lookup that hangs, and their errors name it', async (context) => {
   let release = (): void => undefined;
   const held = new Promise((resolve) => (release = () => resolve(ADDRESSES)));
