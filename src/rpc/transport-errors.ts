@@ -1,4 +1,5 @@
 import { type ErrorCode, type ErrorReason, FlotillaError, messageOf } from '../base/index.js';
+import { nameLookups } from '../outside/index.js';
 
 /** The parts of a transport failure's message, for callers that build a message of their own. */
 interface Parts {
@@ -26,7 +27,7 @@ function withParts(error: FlotillaError, parts: Parts): FlotillaError {
 /** The error for a call that was never sent. */
 export function connectionError(address: string, why: string, details: Details = {}): FlotillaError {
   const problem = `can't be reached: ${why}`;
-  const summary = (limitMs: number): string => (details.isTimeout ? noAnswer(limitMs) : why);
+  const summary = (limitMs: number): string => (details.isTimeout ? notConnected(address, limitMs) : why);
   return withParts(new FlotillaError('UNREACHABLE', `${address}: ${problem}`, details), { problem, summary });
 }
 
@@ -66,6 +67,11 @@ export function summaryOfFailure(error: FlotillaError, limitMs: number): string 
 /** Describes a failure for a message that already names the node. */
 export function problemOfFailure(error: unknown): string {
   return (error instanceof FlotillaError ? PARTS.get(error)?.problem : undefined) ?? messageOf(error);
+}
+
+function notConnected(address: string, limitMs: number): string {
+  const name = nameLookups.unanswered.find(({ host }) => address.startsWith(`${host}:`));
+  return name === undefined ? noAnswer(limitMs) : `the lookup of ${name.host} did not finish within ${limitMs} ms`;
 }
 
 function noAnswer(limitMs: number): string {

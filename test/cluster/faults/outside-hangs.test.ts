@@ -73,6 +73,15 @@ test(
 );
 
 test(
+  'a command that reaches no node names the lookup that hangs',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    new HeldIo(cluster);
+    const { stderr } = await flotilla(['stream', 'list', '-H', 'a.stuck.test:1'], { env: cluster.node(1).environment });
+    assert.match(stderr, /the lookup of a\.stuck\.test did not finish within 5000 ms \(UNREACHABLE\)/);
+  }),
+);
+
+test(
   'if the mount of the uploading node hangs, it reports that and another node uploads',
   withCluster({}, async (cluster) => {
     const io = await start(cluster);
