@@ -163,9 +163,10 @@ export const TIME_LIMITS = {
   clientFormerLeaderMs: 100,
   /** How long a client waits for a node without a leader to report one, before it tries the next node. */
   clientListenMs: 250,
-  /** How long a client waits for another replica to start a read, and how long it then avoids that replica. */
+  /** How long a client waits for another replica to start a read. */
   clientSpreadMs: 400,
-  clientSpreadPauseMs: 10_000,
+  /** How long a client avoids a node that was silent, or a replica that could not serve a read. */
+  clientAvoidMs: 10_000,
   /**
    * A client makes no further attempt if less than this is left of a call's timeout. A healthy node responds faster
    * than this.

@@ -7,6 +7,7 @@ import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { LearnedVersion } from './learned-version.js';
 import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
+import { NodeRecords } from './node-records.js';
 import { type Connection, KEEPALIVE, type Lane } from './plain-calls.js';
 import { orPlain, PlainTransport } from './plain-transport.js';
 import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
@@ -42,9 +43,10 @@ interface NodeLinks {
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
   readonly firstContact: FirstContact;
+  readonly nodes = new NodeRecords();
   readonly activeVersion = new LearnedVersion();
   private readonly context: PoolContext;
-  private readonly nodes = new Map<string, NodeLinks>();
+  private readonly links = new Map<string, NodeLinks>();
   /** Includes sessions that accept no new calls but still serve earlier ones. */
   private readonly sessions = new Set<ClientSession>();
   private readonly clients = new Set<AbortSignal>();
@@ -69,7 +71,7 @@ export class ConnectionPool {
     this.clients.delete(closing);
     if (this.clients.size > 0) return;
     this.closing.abort();
-    for (const [address, node] of this.nodes) this.forget(address, node);
+    for (const [address, node] of this.links) this.forget(address, node);
   }
 
   /** A connection for plain calls. */
@@ -179,22 +181,22 @@ export class ConnectionPool {
   }
 
   private nodeAt(address: string): NodeLinks {
-    const known = this.nodes.get(address);
+    const known = this.links.get(address);
     if (known !== undefined) return known;
-    for (const [other, node] of this.nodes)
-      if (this.nodes.size >= LIMITS.clientHosts && !this.context.hosts.all.includes(other)) this.forget(other, node);
+    for (const [other, node] of this.links)
+      if (this.links.size >= LIMITS.clientHosts && !this.context.hosts.all.includes(other)) this.forget(other, node);
     const node: NodeLinks = {
       sessions: {},
       lanes: new Map(),
       crowd: { busy: 0 },
       plain: new PlainTransport(address, this, this.context.cluster),
     };
-    this.nodes.set(address, node);
+    this.links.set(address, node);
     return node;
   }
 
   private forget(address: string, { sessions, lanes }: NodeLinks): void {
-    this.nodes.delete(address);
+    this.links.delete(address);
     for (const session of Object.values(sessions)) session.retire();
     for (const connection of lanes.values()) connection.close();
   }

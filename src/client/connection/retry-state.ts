@@ -4,6 +4,7 @@ import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ClientContext } from './client-context.js';
 import type { Hosts } from './hosts.js';
+import { isNoResponse } from './node-records.js';
 import { clientClosed, pause, throwIfAborted } from './signals.js';
 
 export { clientClosed };
@@ -15,6 +16,8 @@ export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
   /** Also cancels the call. Aborted when the application exits an iteration early. */
   readonly stop?: AbortSignal | undefined;
+  /** The call runs on the leader. If the client cannot reach that node, another one relays the call. */
+  readonly needsLeader?: boolean;
 }
 
 /** Overrides the default retry policy for one failure. */
@@ -34,6 +37,8 @@ export interface RetryOverride {
 export class RetryState {
   /** The node for the current attempt. */
   address: string;
+  /** With `needsLeader`, whether that node must relay the attempt. */
+  isRelayed = false;
   private readonly context: ClientContext;
   private readonly options: AttemptOptions;
   private readonly backOff: BackOff;
@@ -50,8 +55,10 @@ export class RetryState {
   private bestFailure: FlotillaError | undefined;
   /** The error of a write attempt that may have taken effect. Later rejections do not rule that out. */
   private uncertainFailure: FlotillaError | undefined;
-  /** The addresses at which another cluster has responded since this client's cluster last did. */
-  private foreign: Set<string> | undefined;
+  /** The first failure since the last progress. Reports about nodes from before it may be outdated. */
+  private outageMs: number | undefined;
+  /** When another cluster first responded since this client's cluster last did. */
+  private foreignSinceMs: number | undefined;
 
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
@@ -98,7 +105,8 @@ export class RetryState {
     this.backOff.succeeded();
     this.bestFailure = undefined;
     this.uncertainFailure = undefined;
-    this.foreign = undefined;
+    this.outageMs = undefined;
+    this.foreignSinceMs = undefined;
     this.timeoutStartMs = undefined;
     this.isEndless = false;
     this.lastProgressMs = performance.now();
@@ -115,24 +123,14 @@ export class RetryState {
     failure: FlotillaError,
     { shouldRetry = false, isEndless: retriesForever = false, mayIdle = false }: RetryOverride = {},
   ): Promise<void> {
-    const { hosts, closing, pool, connectTimeoutMs } = this.context;
+    const { hosts, closing } = this.context;
     const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
     // Another host may belong to the right cluster, or run a version that supports the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
     if (!shouldRetry && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
     if (!isRead && failure.uncertain) this.uncertainFailure = failure;
-    if (this.attemptStartMs !== undefined) {
-      const waitedMs = performance.now() - this.attemptStartMs;
-      this.responseTimeout.recordTimeout(waitedMs);
-      pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
-    }
-    if (!isForeign && !isNoResponse(failure)) this.hasResponded = true;
-    if (this.bestFailure === undefined || !isNoResponse(failure)) this.bestFailure = failure;
-    // Make later calls start with another host.
-    if (isNoResponse(failure) || failure.reason === 'DISK_HANGING') hosts.failed(this.address);
-    // That node still lists the other members.
-    if (failure.reason === 'DISK_HANGING') this.context.onConnected(this.address);
+    this.record(failure, isForeign);
     const isEndless = retriesForever && !this.isClusterReplaced(failure);
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
     if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
@@ -142,12 +140,45 @@ export class RetryState {
       throw this.final(
         isNoResponse(this.bestFailure) ? unreachableError(hosts, this.bestFailure, this.timeLimitMs) : this.bestFailure,
       );
-    const leader = !isRead && failure.leader !== undefined && hosts.allows(failure.leader) ? failure.leader : undefined;
-    // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
-    if (retryAfterMs === 0) this.address = leader ?? hosts.after(this.address);
+    this.moveOn(failure, retryAfterMs > 0);
     await pause(Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs)), [closing, signal, stop]);
     this.throwIfStopped();
     this.attemptStartMs = performance.now();
+  }
+
+  private record(failure: FlotillaError, isForeign: boolean): void {
+    const { hosts, pool, connectTimeoutMs } = this.context;
+    const nowMs = performance.now();
+    this.outageMs ??= nowMs;
+    if (failure.code === 'FOREIGN_NODE') this.foreignSinceMs ??= nowMs;
+    pool.nodes.report(this.address, failure);
+    if (this.attemptStartMs !== undefined) {
+      const waitedMs = nowMs - this.attemptStartMs;
+      this.responseTimeout.recordTimeout(waitedMs);
+      pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
+    }
+    if (!isForeign && !isNoResponse(failure)) this.hasResponded = true;
+    if (this.bestFailure === undefined || !isNoResponse(failure)) this.bestFailure = failure;
+    // Make later calls start with another host.
+    if (isNoResponse(failure) || failure.reason === 'DISK_HANGING') hosts.failed(this.address);
+    // That node still lists the other members.
+    if (failure.reason === 'DISK_HANGING') this.context.onConnected(this.address);
+  }
+
+  private moveOn(failure: FlotillaError, isDelayed: boolean): void {
+    const { hosts, pool } = this.context;
+    const { isRead = false, needsLeader = false } = this.options;
+    const leader = isRead && !needsLeader ? undefined : failure.leader;
+    // This node cannot relay more calls, so the leader is tried again.
+    if (failure.code === 'TOO_MANY_REQUESTS') this.outageMs = undefined;
+    this.isRelayed = false;
+    // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
+    if (isDelayed && !(needsLeader && leader !== undefined)) return;
+    // A unary write has no use for a relay, because a follower forwards it whenever it can.
+    const sinceMs = (needsLeader ? this.outageMs : undefined) ?? Number.POSITIVE_INFINITY;
+    const choice = pool.nodes.choose(hosts, { contacted: this.address, leader, sinceMs, canRelay: needsLeader });
+    this.address = choice.address;
+    this.isRelayed = choice.isRelayed;
   }
 
   /** Unlike the delay of a rate limit, that of NOT_READY is an estimate, so a last attempt precedes the timeout. */
@@ -156,14 +187,14 @@ export class RetryState {
     return code === 'NOT_READY' && untilLastMs > 0 ? Math.min(retryAfterMs, Math.ceil(untilLastMs)) : retryAfterMs;
   }
 
-  /** Records a failure. If most addresses now belong to another cluster, as after a restore, waiting is pointless. */
+  /** If the addresses now belong to another cluster, waiting is pointless. */
   private isClusterReplaced(failure: FlotillaError): boolean {
-    if (failure.code === 'FOREIGN_NODE') this.foreign = new Set(this.foreign).add(this.address);
-    else if (this.foreign !== undefined && !isNoResponse(failure)) {
-      this.foreign = undefined;
-      this.timeoutStartMs = undefined;
-    }
-    return (this.foreign?.size ?? 0) > this.context.hosts.all.length / 2;
+    if (this.foreignSinceMs === undefined) return false;
+    if (failure.code === 'FOREIGN_NODE' || isNoResponse(failure))
+      return this.context.pool.nodes.isReplaced(this.context.hosts, this.foreignSinceMs);
+    this.foreignSinceMs = undefined;
+    this.timeoutStartMs = undefined;
+    return false;
   }
 
   private final(failure: FlotillaError): FlotillaError {
@@ -184,11 +215,6 @@ export class RetryState {
       this.bestFailure?.code !== 'FOREIGN_NODE';
     return isFound ? timeoutMs : connectTimeoutMs;
   }
-}
-
-/** Whether the error means that no response arrived. Any error that a node returned earlier is more informative. */
-function isNoResponse({ code }: FlotillaError): boolean {
-  return code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED';
 }
 
 /** Builds the error for a call that reached no node. It reports the time limit of the call, not of one attempt. */

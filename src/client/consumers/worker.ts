@@ -117,20 +117,16 @@ export class Worker<Out, In> {
     const { context, name: group } = this.group;
     const { signal } = this.stopping;
     const { consumerName = '' } = this.options;
-    const retry = new RetryState(context, { isRead: true, signal });
-    /** Nodes that did not respond. If the leader is one of them, another node relays the session. */
-    const silent = new Set<string>();
-    let isRelayed = false;
+    const retry = new RetryState(context, { isRead: true, needsLeader: true, signal });
     let incarnation = '';
     while (!signal.aborted) {
       const session = new ConsumerSession(context, retry.address);
       this.session = session;
-      const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation, consumerName };
+      const join = { group, leaderOnly: context.followLeader && !retry.isRelayed, incarnation, consumerName };
       const failure = await session.follow(join, retry.attemptTimeoutMs(), {
         ordered: (settings) => this.jobs.ordered(settings),
         joined: (joined) => {
           incarnation = joined;
-          silent.clear();
           retry.recordResponse();
           retry.progress();
           this.joined = session;
@@ -142,15 +138,7 @@ export class Worker<Out, In> {
         closed: (reason) => this.jobs.lose(connectionLost(reason)),
       });
       if (signal.aborted) break;
-      const { leader, code } = failure;
-      const contacted = retry.address;
-      if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(contacted);
-      // This node cannot relay more sessions, so the leader is tried again.
-      if (code === 'TOO_MANY_REQUESTS') silent.clear();
-      retry.address = leader ?? contacted;
       await retry.failed(failure, { isEndless: true });
-      isRelayed = leader !== undefined && (silent.has(leader) || !context.hosts.allows(leader));
-      if (leader !== undefined) retry.address = isRelayed ? contacted : leader;
     }
   }
 
