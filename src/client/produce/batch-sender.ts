@@ -72,6 +72,7 @@ export class BatchSender implements ProduceLinkEvents {
       onFailedAttempt: (error) => this.connectingFailed(error),
       onUnreachable: (error) => this.rejectAll(error),
       firstContact: context.pool.firstContact,
+      nodes: context.pool.nodes,
       ...context,
     });
     this.responseTimer = new ResponseTimer(

@@ -3,11 +3,13 @@ import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
 import { BackOff } from '../connection/back-off.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { FirstContact } from '../connection/first-contact.js';
+import type { NodeRecords } from '../connection/node-records.js';
 import { unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
 
 export interface ProducerConnectionOptions
   extends Pick<ClientContext, 'hosts' | 'cluster' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
+  readonly nodes: NodeRecords;
   readonly firstContact?: FirstContact;
   /** Rejects with UNREACHABLE if connecting fails or times out. Nothing is sent before it resolves. */
   readonly openLink: (address: string, timeoutMs: number) => Promise<ProduceLink>;
@@ -37,9 +39,6 @@ type State =
     }
   | { readonly name: 'closed' };
 
-/** How long to avoid connecting directly to a leader that was unreachable or unresponsive. */
-const UNFOLLOWABLE_MS = 10_000;
-
 /** Maintains a producer's link to the cluster: picks a host, connects, and switches to the leader. */
 export class ProducerConnection {
   private readonly options: ProducerConnectionOptions;
@@ -59,9 +58,10 @@ export class ProducerConnection {
   private following = false;
   /** The leader most recently reported by a node. */
   private leader: string | undefined;
+  /** When that leader was first reported. A node that was down can be tried again once it has been elected. */
+  private electedMs = Number.NEGATIVE_INFINITY;
   /** The previous leader, until a batch succeeds. It may be partitioned, so it is skipped once. */
   private deposed: string | undefined;
-  private readonly unfollowableUntilMs = new Map<string, number>();
 
   constructor(options: ProducerConnectionOptions) {
     this.options = options;
@@ -166,8 +166,7 @@ export class ProducerConnection {
   /** Handles a leader notice. If the producer was waiting for a leader, it reconnects immediately. */
   leaderKnown(link: ProduceLink, address: string): void {
     if (address !== this.leader) {
-      // A node that was avoided because it was down can be tried again now that it has been re-elected.
-      this.unfollowableUntilMs.delete(address);
+      this.electedMs = performance.now();
       this.deposed = this.leader === link.address ? undefined : this.leader;
     }
     this.leader = address;
@@ -187,7 +186,7 @@ export class ProducerConnection {
   /** Records a response timeout on the link. Its node is avoided for a while, even if it remains the leader. */
   onTimeout({ address }: ProduceLink): void {
     this.answerTimeout.recordTimeout(this.overdueMs);
-    this.avoid(address);
+    this.options.nodes.mark(address, 'silent');
     // If the node is a follower, it may have timed out waiting for the leader that the client was about to switch to.
     this.dropNext();
   }
@@ -236,7 +235,7 @@ export class ProducerConnection {
     } catch {
       // The leader's address may be unreachable from here, for example inside a container network. Followers then
       // forward the batches.
-      this.avoid(address);
+      this.options.nodes.mark(address, 'silent');
     } finally {
       this.following = false;
       this.options.onReady();
@@ -317,6 +316,7 @@ export class ProducerConnection {
 
   private failedAttempt(address: string, error: FlotillaError): void {
     this.options.onFailedAttempt(error);
+    this.options.nodes.report(address, error);
     this.options.hosts.failed(address);
     this.pause(this.backOff.nextMs());
     if (error.code === 'FOREIGN_NODE') this.onForeignNode(error);
@@ -351,14 +351,14 @@ export class ProducerConnection {
    * Picks the host to try after a failure. `isResponsive` is true if the node only rejected the request.
    */
   private chooseHost(address: string, error: FlotillaError, isResponsive: boolean): void {
-    const { hosts, followLeader } = this.options;
+    const { hosts, nodes, followLeader } = this.options;
+    nodes.report(address, error);
     // The error may name the same node as the leader. After an unknown outcome, that node is a follower that lost its
     // leader's response and may itself be the new leader. Otherwise it is a leader that is transferring leadership.
     const isHintUsable = error.leader !== address || error.uncertain;
     if (error.leader !== undefined && isHintUsable && this.preferLeader(error.leader)) return;
     // Another node may have a free connection, and can forward to the leader over its peer link.
-    if (error.reason === 'CONNECTION_LIMIT') this.avoid(address);
-    else if (error.code === 'TOO_MANY_REQUESTS') return;
+    if (error.code === 'TOO_MANY_REQUESTS' && error.reason !== 'CONNECTION_LIMIT') return;
     if (isResponsive && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);
   }
@@ -393,13 +393,9 @@ export class ProducerConnection {
     onUnreachable(error);
   }
 
-  private avoid(address: string): void {
-    if (this.unfollowableUntilMs.size >= LIMITS.clientHosts) this.unfollowableUntilMs.clear();
-    this.unfollowableUntilMs.set(address, performance.now() + UNFOLLOWABLE_MS);
-  }
-
   private isFollowable(address: string): boolean {
-    return this.options.hosts.allows(address) && (this.unfollowableUntilMs.get(address) ?? 0) <= performance.now();
+    const { hosts, nodes } = this.options;
+    return nodes.isReachable(hosts, address, address === this.leader ? this.electedMs : Number.NEGATIVE_INFINITY);
   }
 }
 
