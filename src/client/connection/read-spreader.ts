@@ -1,5 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
+import type { NodeRecords } from './node-records.js';
 
 /** A node that serves some of a client's small reads. */
 export interface ReadTarget {
@@ -7,8 +8,6 @@ export interface ReadTarget {
   inFlight: number;
   /** `unknown` until a probe has shown that the client can reach it. */
   state: 'unknown' | 'probing' | 'usable';
-  /** The node is not probed again before this time. */
-  avoidedUntilMs: number;
 }
 
 /** This many consecutive reads go to the same node, so that they can still share messages. */
@@ -72,9 +71,9 @@ export class ReadSpreader {
   }
 
   /** Returns the leader if it is another node than the home node, and is worth probing. */
-  leaderToFollow(nowMs: number): ReadTarget | undefined {
+  leaderToFollow(nodes: NodeRecords): ReadTarget | undefined {
     const leader = this.replicas.find(({ address }) => address === this.listing.leader);
-    return leader !== undefined && leader.state !== 'probing' && nowMs >= leader.avoidedUntilMs ? leader : undefined;
+    return leader !== undefined && leader.state !== 'probing' && nodes.isFit(leader.address) ? leader : undefined;
   }
 
   /** Returns the least loaded node. Calls `probe` for replicas that are needed but have not been reached yet. */
@@ -87,7 +86,7 @@ export class ReadSpreader {
     let minRuns = runsOf(home) + Number(listing.isBusy);
     for (const replica of this.replicas) {
       if (runsOf(replica) >= minRuns) continue;
-      if (replica.state === 'unknown' && nowMs >= replica.avoidedUntilMs) probe(replica);
+      if (replica.state === 'unknown') probe(replica);
       if (replica.state !== 'usable') continue;
       best = replica;
       minRuns = runsOf(replica);
@@ -96,13 +95,8 @@ export class ReadSpreader {
   }
 }
 
-export function avoid(target: ReadTarget, nowMs: number): void {
-  target.state = 'unknown';
-  target.avoidedUntilMs = nowMs + LIMITS.clientSpreadPauseMs;
-}
-
 function targetAt(address: string): ReadTarget {
-  return { address, inFlight: 0, state: 'unknown', avoidedUntilMs: 0 };
+  return { address, inFlight: 0, state: 'unknown' };
 }
 
 function runsOf({ inFlight }: ReadTarget): number {

@@ -3,7 +3,7 @@ import { proto } from '../../wire/index.js';
 import { callInSession } from './call-with-retry.js';
 import type { ClientContext } from './client-context.js';
 import type { Responses } from './plain-calls.js';
-import { avoid, type ReadTarget } from './read-spreader.js';
+import type { ReadTarget } from './read-spreader.js';
 import { eventResponses, laneOf, type ReadAttempt } from './read-transports.js';
 
 type Response = proto.ReadResponse | undefined;
@@ -33,7 +33,7 @@ export function recordTargets(
 ): void {
   if (targets !== undefined) targets.replicas = targets.replicas.filter((address) => context.hosts.allows(address));
   context.spreader.listed(home, targets, performance.now());
-  const leader = context.spreader.leaderToFollow(performance.now());
+  const leader = context.spreader.leaderToFollow(context.pool.nodes);
   if (leader !== undefined && follows) void moveHome(context, home, leader);
 }
 
@@ -118,7 +118,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     const { code, reason, retryable, uncertain } = toFlotillaError(error);
     if (code === 'CANCELLED') throw error;
     if (retryable || uncertain || code === 'FOREIGN_NODE' || reason === 'INCARNATION_MISMATCH')
-      avoid(this.target, performance.now());
+      avoid(this.attempt.context, this.target);
     if (!isFirst) throw error;
     const responses = this.openAtHome();
     this.close();
@@ -137,12 +137,18 @@ async function moveHome(context: ClientContext, home: ReadTarget, leader: ReadTa
 
 /** Connects in the background, because a replica's address may be unreachable from here, as in a container network. */
 async function probe(context: ClientContext, replica: ReadTarget): Promise<void> {
+  if (!context.pool.nodes.isFit(replica.address)) return;
   replica.state = 'probing';
   try {
     const call = { timeoutMs: LIMITS.clientSpreadMs, signal: undefined };
     await callInSession(context, replica.address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
     replica.state = 'usable';
   } catch {
-    avoid(replica, performance.now());
+    avoid(context, replica);
   }
+}
+
+function avoid({ pool }: ClientContext, replica: ReadTarget): void {
+  replica.state = 'unknown';
+  pool.nodes.mark(replica.address, 'unfit');
 }
