@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { summaryOfFailure } from '../../rpc/index.js';
-import { AdaptiveTimeout } from './adaptive-timeout.js';
+import { AdaptiveTimeout, blockedMsOf } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ClientContext } from './client-context.js';
 import type { Hosts } from './hosts.js';
@@ -50,6 +50,8 @@ export class RetryState {
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
   private attemptStartMs: number | undefined = this.lastProgressMs;
+  /** The longest timeout of that attempt. */
+  private grantedMs = 0;
   private hasResponded = false;
   /** The most informative error so far, which is reported if the call times out. */
   private bestFailure: FlotillaError | undefined;
@@ -74,7 +76,7 @@ export class RetryState {
    * remaining time.
    */
   attemptTimeoutMs(times = 1): number {
-    return Math.ceil(Math.min(this.leftMs, times * this.responseTimeout.ms));
+    return this.grant(Math.min(this.leftMs, times * this.responseTimeout.ms));
   }
 
   /**
@@ -83,7 +85,21 @@ export class RetryState {
    */
   writeTimeoutMs(times = Number.POSITIVE_INFINITY): number {
     const usualMs = this.responseTimeout.ms;
-    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
+    return this.grant(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
+  }
+
+  private grant(timeoutMs: number): number {
+    this.grantedMs = Math.max(this.grantedMs, timeoutMs);
+    return Math.ceil(timeoutMs);
+  }
+
+  /** Returns the part of a wait that counts toward the call's timeout. */
+  private countWait(startMs: number, timeoutMs: number): number {
+    const waitedMs = performance.now() - startMs;
+    const blockedMs = blockedMsOf(waitedMs, timeoutMs);
+    this.lastProgressMs += blockedMs;
+    if (this.timeoutStartMs !== undefined) this.timeoutStartMs += blockedMs;
+    return waitedMs - blockedMs;
   }
 
   /** The time remaining until the call times out. */
@@ -141,7 +157,11 @@ export class RetryState {
         isNoResponse(this.bestFailure) ? unreachableError(hosts, this.bestFailure, this.timeLimitMs) : this.bestFailure,
       );
     this.moveOn(failure, retryAfterMs > 0);
-    await pause(Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs)), [closing, signal, stop]);
+    const pausedMs = performance.now();
+    const delayMs = Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs));
+    await pause(delayMs, [closing, signal, stop]);
+    this.countWait(pausedMs, delayMs);
+    this.grantedMs = 0;
     this.throwIfStopped();
     this.attemptStartMs = performance.now();
   }
@@ -153,7 +173,9 @@ export class RetryState {
     if (failure.code === 'FOREIGN_NODE') this.foreignSinceMs ??= nowMs;
     pool.nodes.report(this.address, failure);
     if (this.attemptStartMs !== undefined) {
-      const waitedMs = nowMs - this.attemptStartMs;
+      // A node can respond with an error later than the timeout for connecting.
+      const limitMs = isNoResponse(failure) ? this.grantedMs : Number.POSITIVE_INFINITY;
+      const waitedMs = this.countWait(this.attemptStartMs, limitMs);
       this.responseTimeout.recordTimeout(waitedMs);
       pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
     }

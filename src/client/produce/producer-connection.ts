@@ -1,5 +1,5 @@
 import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.js';
-import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
+import { AdaptiveTimeout, blockedMsOf } from '../connection/adaptive-timeout.js';
 import { BackOff } from '../connection/back-off.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { FirstContact } from '../connection/first-contact.js';
@@ -290,8 +290,10 @@ export class ProducerConnection {
       else link.close();
     } catch (error) {
       const failure = toFlotillaError(error);
+      const blockedMs = blockedMsOf(performance.now() - startedMs, timeoutMs);
+      if (this.searchEndsMs !== undefined) this.searchEndsMs += blockedMs;
       // Time spent in the token function says nothing about the speed of the network.
-      const waitedMs = failure.code === 'UNAUTHENTICATED' ? 0 : performance.now() - startedMs;
+      const waitedMs = failure.code === 'UNAUTHENTICATED' ? 0 : performance.now() - startedMs - blockedMs;
       this.answerTimeout.recordTimeout(waitedMs);
       this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
       if (this.state === connecting) this.failedAttempt(address, failure);
