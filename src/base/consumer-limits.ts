@@ -72,4 +72,9 @@ export const CONSUMER_LIMITS = {
   workerCloseMs: 2000,
   /** How long a stopping worker waits for the leader to confirm its last acks and nacks. */
   workerLeaveMs: 5000,
+  /** The longest lease of a worker with `maxRunMs`, which is also the longest that a new leader waits for it. */
+  workerLeaseMs: 30_000,
+  /** The workers with `maxRunMs` in one consumer group. Each has a record in the replicated state. */
+  recordedWorkers: 1000,
+  workerIdLength: 64,
 } as const;

@@ -58,13 +58,18 @@ export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boo
     const gathered = packGathered(deliveries.map(({ event }) => event));
     return responseOf({ $case: 'packed', value: { firstDeliveryId: first.id, gathered } });
   }
-  const value = deliveries.map(({ id, attempt, event }) => ({ deliveryId: id, attempt, event: eventToProto(event) }));
+  const value = deliveries.map(({ id, attempt, event, claim = '' }) => ({
+    deliveryId: id,
+    attempt,
+    event: eventToProto(event),
+    claim,
+  }));
   return responseOf({ $case: 'deliveries', value: { deliveries: value } });
 }
 
 /** Packed events need ascending ids, which scheduled events do not have. */
-function isPackable({ attempt, event }: Delivery): boolean {
-  return attempt === 1 && event.deliverAt === undefined;
+function isPackable({ attempt, event, claim }: Delivery): boolean {
+  return attempt === 1 && claim === undefined && event.deliverAt === undefined;
 }
 
 export function settledToProto({
@@ -94,5 +99,6 @@ export function responseOf(response: proto.ConsumeResponse['response']): proto.C
     full: false,
     blockedReason: '',
     skipped: 0,
+    worker: undefined,
   };
 }

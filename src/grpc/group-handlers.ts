@@ -244,5 +244,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
   const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;
   const response = { $case: 'joined', value: groupToProto(group) } as const;
-  return { ...responseOf(response), incarnation, tracksLeases, followsChanges, defersCommits };
+  const { leaseMs = 0, deliveryIds = [], cancelled = [] } = answer.worker ?? {};
+  const worker = answer.worker && { leaseMs, deliveryIds: [...deliveryIds], cancelled: [...cancelled] };
+  return { ...responseOf(response), incarnation, tracksLeases, followsChanges, defersCommits, worker };
 }

@@ -261,6 +261,7 @@ export const FEATURES = {
   singleJobs: { version: VERSION_8, name: 'finding or cancelling a job' },
   // The traces of earlier releases would list such a copy.
   linkedDueCopies: { version: VERSION_8, name: 'due copies with a parent' },
+  longJobs: { version: VERSION_8, name: 'leases that survive a change of leader' },
   jsonResponses: { version: VERSION_8, name: 'an acknowledgement with events' },
 } as const satisfies Record<string, Feature>;
 

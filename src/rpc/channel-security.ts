@@ -47,6 +47,14 @@ export interface ChannelSecurity {
   readonly onFailure?: (error: FlotillaError) => void;
   /** @internal The projection batches that are running. A test cluster waits for them before it skips time. */
   readonly runningBatches?: Set<object>;
+  /** @internal Lets a test cluster move the time of long jobs. */
+  readonly jobClock?: JobClock;
+}
+
+/** @internal A monotonic clock. */
+export interface JobClock {
+  nowMs(): number;
+  after(delayMs: number, run: () => void): { cancel(): void };
 }
 
 /** The key of a private client option that holds a routing {@link ChannelSecurity}. It is the same in all bundles. */

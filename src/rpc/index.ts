@@ -8,6 +8,7 @@ export {
   channelSecurity,
   type Identity,
   isClusterAuthority,
+  type JobClock,
   NO_SECURITY,
   NODE_NAME,
   ROUTED_CHANNEL,

@@ -12,7 +12,7 @@ export {
   type StreamGroup,
 } from './base/stream-group.js';
 export type { BacklogStats } from './consumers/backlog.js';
-export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement } from './consumers/consumer.js';
+export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement, WorkerJoined } from './consumers/consumer.js';
 export { ExpiredDeliveries } from './consumers/consumer.js';
 export type { ConsumerGroupStats } from './consumers/consumers.js';
 export type { Job, JobInfo } from './consumers/jobs.js';

@@ -34,7 +34,8 @@ export interface TestCluster extends AsyncDisposable {
   heal(): Promise<void>;
   /**
    * Moves the cluster's time forward, and runs the retries, acknowledgement timeouts, scheduled deliveries, recurring
-   * schedules and retention that become due, in order. `Date.now()` and your own timers are not affected.
+   * schedules and retention that become due, in order. A job keeps its lease until its `maxRunMs` has passed.
+   * `Date.now()` and your own timers are not affected.
    * @example
    * await cluster.advanceTime(24 * 60 * 60 * 1000);
    */

@@ -28,7 +28,8 @@ export class MemoryCluster {
   private constructor(hosts: readonly MemoryHost[]) {
     this.network = new MemoryNetwork(hosts);
     this.timeline = new Timeline(this.network);
-    this.clients = new LocalClients(this.network.channelOf(), hosts[0]?.config.emptySelections);
+    const channel = { ...this.network.channelOf(), jobClock: this.timeline.jobTimers };
+    this.clients = new LocalClients(channel, hosts[0]?.config.emptySelections);
   }
 
   static async start(options: MemoryClusterOptions, firstActor = 1): Promise<MemoryCluster> {

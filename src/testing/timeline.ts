@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS } from '../base/index.js';
+import { JobTimers } from './job-timers.js';
 import type { MemoryNetwork } from './memory-network.js';
 import { SkippingClock } from './skipping-clock.js';
 import { isStable } from './stability.js';
@@ -29,6 +30,7 @@ const STABLE_WAIT_MS = 20_000;
 export class Timeline {
   readonly streamClock = new SkippingClock();
   readonly raftClock = new SkippingClock({ streamClock: this.streamClock, latenessMs: 20 });
+  readonly jobTimers = new JobTimers(this.streamClock);
   private readonly network: MemoryNetwork;
   /** The value of `records` when a wait for handlers last timed out. */
   private stuckAt: number | undefined;
@@ -75,8 +77,9 @@ export class Timeline {
       const minMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
       // Under continuous load each step takes a long time, so double the step length.
       const loadMs = this.isBusy ? ms - leftMs : 0;
-      // A long step must end at the next occurrence, or the schedule would treat it as an outage.
-      const longMs = Math.min(Math.max(minMs, loadMs), this.nextRunMs - streamClock.utcMs());
+      // A long step must end at the next occurrence, or the schedule would treat it as an outage. A worker
+      // would likewise miss a renewal.
+      const longMs = Math.min(Math.max(minMs, loadMs), this.nextRunMs - streamClock.utcMs(), this.jobTimers.idleMs);
       const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, longMs)));
       leftMs -= stepMs;
       quiet.ms += stepMs;

@@ -100,9 +100,10 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ResumeGroupRequest: { target: 'stream name' },
   DeleteGroupRequest: { target: 'stream name' },
   ConsumeRequest: { checked: 'join settlement', transport: 'credit' },
+  JoinWorker: { stored: 'id', checked: 'claims' },
   JoinGroup: {
     target: 'stream group',
-    checked: 'follows_changes',
+    checked: 'follows_changes worker',
     stored: 'consumer_name',
     position: 'incarnation',
     transport: 'leader_only packed tracks_leases',

@@ -239,7 +239,8 @@ test('an operation is rejected before routing until its required cluster version
   const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
   assert.ok(gated.length > 0);
   for (const operation of gated) {
-    const { name, version } = present(operation.requires?.[0], 'the operation has a requirement');
+    const newest = operation.requires?.toSorted((one, other) => other.version - one.version)[0];
+    const { name, version } = present(newest, 'the operation has a requirement');
     const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { has: () => false, requireFeature } }));
     const call = dispatcher.register(operation, () => assert.fail('the handler must not run'));
     await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${name} ${version}` });

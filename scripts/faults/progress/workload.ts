@@ -6,6 +6,7 @@ import { commands } from './loads/commands.js';
 import { erasures } from './loads/erasures.js';
 import { Jobs } from './loads/jobs.js';
 import type { LoadContext } from './loads/load.js';
+import { longJobs } from './loads/long-jobs.js';
 import { projection } from './loads/projection.js';
 import { ownWrites, reads } from './loads/reads.js';
 import { PROGRESS_MS, type Progress } from './progress.js';
@@ -28,6 +29,7 @@ export async function startWorkload(cluster: Cluster, progress: Progress): Promi
   await jobs.start();
   ownWrites(context);
   const checks = [commands, reads, projection, erasures].map((start) => start(context));
+  checks.push(await longJobs(context));
 
   const finish = async (): Promise<number> => {
     await progress.stop();
@@ -36,13 +38,16 @@ export async function startWorkload(cluster: Cluster, progress: Progress): Promi
     await sleep(PROGRESS_MS);
     await jobs.drained('plain');
     await jobs.drained('responding');
+    await jobs.drained('long');
     // After a power failure, the checks read what has reached the disks.
     for (const host of hosts) host.kill({ losesPower: true });
     await cluster.heal();
     const copies = hosts.map((host) => eventsOf(cluster.connectTo(host, 'check'), { consistency: 'confirmed' }));
     const [events = [], ...others] = await Promise.all(copies);
     for (const other of others) assert.deepEqual(other, events, 'the replicas differ');
-    ledger.verifyEffects(events.filter(({ namespace }) => /^\/(ordered|delayed|jobs|results|own)/.test(namespace)));
+    ledger.verifyEffects(
+      events.filter(({ namespace }) => /^\/(ordered|delayed|jobs|results|own|long\/)/.test(namespace)),
+    );
     await jobs.verify(events);
     for (const verify of checks) await verify(events);
     return events.length;

@@ -152,9 +152,10 @@ export class RetryState {
     if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
     const retryAfterMs = this.delayAfter(failure);
+    const { bestFailure = failure } = this;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
       throw this.final(
-        isNoResponse(this.bestFailure) ? unreachableError(hosts, this.bestFailure, this.timeLimitMs) : this.bestFailure,
+        isNoResponse(bestFailure) ? unreachableError(hosts, bestFailure, this.timeLimitMs) : bestFailure,
       );
     this.moveOn(failure, retryAfterMs > 0);
     const pausedMs = performance.now();

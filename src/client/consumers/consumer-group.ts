@@ -57,6 +57,14 @@ export interface RunOptions<Out = Event, In = EventInput> {
    * without using up an attempt. Default: the group's `ackTimeoutMs`, of which `close()` waits at most 2 s.
    */
   readonly stopTimeoutMs?: number | undefined;
+  /**
+   * How long a handler may run, instead of the group's `ackTimeoutMs`. The worker renews the job's lease meanwhile, and
+   * keeps it through reconnects and changes of leader.
+   *
+   * @example
+   * await client.group('ocr').run(recognize, { maxRunMs: 20 * 60_000 });
+   */
+  readonly maxRunMs?: number | undefined;
   /** Identifies this consumer to operators, such as a host name. Up to 100 characters. */
   readonly consumerName?: string | undefined;
   /**
@@ -69,6 +77,7 @@ export interface RunOptions<Out = Event, In = EventInput> {
 const checkRunOptions = optionsCheck<RunOptions>({
   concurrency: 'any',
   stopTimeoutMs: 'any',
+  maxRunMs: 'any',
   consumerName: 'string',
   onFailure: 'function',
   signal: 'signal',
@@ -77,6 +86,7 @@ const checkRunOptions = optionsCheck<RunOptions>({
 const checkLoopOptions = optionsCheck<LoopOptions>({
   prefetch: 'any',
   stopTimeoutMs: 'any',
+  maxRunMs: 'any',
   consumerName: 'string',
   signal: 'signal',
 });
@@ -302,14 +312,14 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
-    const { concurrency = CONCURRENCY, signal, stopTimeoutMs, consumerName, onFailure: given } = options;
+    const { concurrency = CONCURRENCY, signal, stopTimeoutMs, maxRunMs, consumerName, onFailure: given } = options;
     const onFailure: WorkerOptions<Out, In>['onFailure'] =
       given === undefined
-        ? warnOfFirstFailure(this.name)
+        ? warnOfFirstFailure(this.name, maxRunMs !== undefined)
         : (error, delivery) => warnIfRejected('onFailure', given(error, delivery));
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
-    await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs, consumerName });
+    await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs, maxRunMs, consumerName });
   }
 
   /**
@@ -337,11 +347,13 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const { context, name, form, kinds } = this;
     const stopTimeoutMs =
       options.stopTimeoutMs === undefined ? undefined : durationOf(options.stopTimeoutMs, 'stopTimeoutMs');
+    const maxRunMs = options.maxRunMs === undefined ? undefined : durationOf(options.maxRunMs, 'maxRunMs');
+    if (maxRunMs === 0) throw invalidArgument('maxRunMs: must be above 0');
     try {
       await this.create({ signal: options.signal });
       const { filter } = settingsOf(this.options, this.context.emptySelections, this.entityKeys);
       const namespaces = this.options.growFilter && filter ? compileNamespaces(patternsOf(filter)) : undefined;
-      await new Worker({ context, name, form, kinds, namespaces }, { ...options, stopTimeoutMs }).run();
+      await new Worker({ context, name, form, kinds, namespaces }, { ...options, stopTimeoutMs, maxRunMs }).run();
       throw clientClosed();
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;
@@ -350,7 +362,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 }
 
 const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted' | 'no-space'>, string>> = {
-  timeout: ' within ackTimeoutMs, so it will be redelivered; raise ackTimeoutMs or call extend()',
+  timeout: ' within ackTimeoutMs, so it will be redelivered; set maxRunMs, raise ackTimeoutMs or call extend()',
   none: ', which will be redelivered',
   sent: ' whose delivery may already be settled; if it is not, the event will be redelivered',
   confirmed:
@@ -358,14 +370,20 @@ const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted' | 'no-spa
     'only one command',
 };
 
+const LONG_TIMEOUT = ' in time, so it will be redelivered; raise maxRunMs, and do not block the event loop';
+
 /** The default `onFailure`. Without a warning, parked events would be the only sign of a bug in a handler. */
-function warnOfFirstFailure(group: string): (error: unknown, delivery: unknown, kind: FailureKind) => void {
+function warnOfFirstFailure(
+  group: string,
+  isLong: boolean,
+): (error: unknown, delivery: unknown, kind: FailureKind) => void {
   const warned = new Set<FailureKind>();
   return (error, _, kind) => {
     if (kind === 'interrupted' || kind === 'no-space' || warned.has(kind)) return;
     warned.add(kind);
     const detail = error instanceof Error ? error.stack : inspect(error);
-    const message = `a consumer in group ${group} failed to handle an event${CONSEQUENCES[kind]}`;
+    const consequence = isLong && kind === 'timeout' ? LONG_TIMEOUT : CONSEQUENCES[kind];
+    const message = `a consumer in group ${group} failed to handle an event${consequence}`;
     warn('FLOTILLA_HANDLER_FAILED', message, `${detail}\nSet onFailure to be notified of every failure.`);
   };
 }

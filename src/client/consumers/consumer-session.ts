@@ -24,13 +24,15 @@ import { infoOf } from './group-info.js';
 import { emitGroupWarnings } from './group-warnings.js';
 
 export interface ConsumerSessionEvents {
-  joined(incarnation: string): void;
+  /** Called when the join is sent. */
+  claim(): proto.JoinWorker | undefined;
+  joined(incarnation: string, worker: proto.WorkerJoined | undefined): void;
   /** Called before `joined`, and whenever the order may have changed. */
   ordered(settings: Pick<proto.GroupSettings, 'order' | 'orderBy' | 'rateLimit'>): void;
   delivered(deliveries: readonly Delivered[]): void;
   expired(ids: readonly number[], reason: FlotillaError): void;
   erased(ids: readonly number[]): void;
-  /** Called when the session ends, which ends all its leases. */
+  /** Called when the session ends, which ends all leases without a claim. */
   closed(reason: FlotillaError): void;
 }
 
@@ -73,6 +75,7 @@ export class ConsumerSession {
   /** False if the session involves a node older than 0.4.0, which has no `handled` or `declineFor`. */
   private defersCommits = false;
   ackTimeoutMs = 0;
+  private workerLeaseMs: number | undefined;
   private readonly context: ClientContext;
   private readonly address: string;
   private call: DuplexCall<proto.ConsumeRequest> | undefined;
@@ -109,6 +112,10 @@ export class ConsumerSession {
     return this.context.stream;
   }
 
+  get leaseMs(): number {
+    return this.workerLeaseMs ?? this.ackTimeoutMs;
+  }
+
   get wasBlocked(): boolean {
     return this.failureDetector?.wasBlocked ?? false;
   }
@@ -138,7 +145,7 @@ export class ConsumerSession {
       this.failureDetector = FailureDetector.watching(call.connection, watched);
       this.openedMs = this.failureDetector.runningMs;
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
-      call.send({ request: { $case: 'join', value }, credit: 0 });
+      call.send({ request: { $case: 'join', value: { worker: events.claim(), ...value } }, credit: 0 });
     } catch (error) {
       this.endWith(toFlotillaError(error));
     }
@@ -160,6 +167,11 @@ export class ConsumerSession {
     if (this.state !== 'joined') return;
     this.state = 'stopping';
     if (this.tracksLeases) this.creditCancelled = this.request({ answers: [], cancelCredit: true });
+  }
+
+  /** Ends the session, so that the worker joins again. */
+  restart(): void {
+    this.cancel(new FlotillaError('NOT_READY', 'the leader did not store an answer'));
   }
 
   /** Ends the session after its last settlements are confirmed, or after a timeout. */
@@ -195,6 +207,11 @@ export class ConsumerSession {
     }
     batch.ids.push(id);
     return batch.result;
+  }
+
+  answerAll(verb: Verb, ids: readonly number[]): Promise<Failures> {
+    const [result = Promise.resolve(NO_FAILURES)] = ids.map((id) => this.answer(verb, id));
+    return result;
   }
 
   decline(id: number, reason: string): Promise<Failures> {
@@ -299,6 +316,8 @@ export class ConsumerSession {
   }
 
   private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents, group: string): void {
+    // A call that this side has closed can still deliver the messages that it had received.
+    if (this.state === 'closed') return;
     const { response, incarnation, tracksLeases, followsChanges } = message;
     this.failureDetector?.recordResponse();
     emitGroupWarnings(message, this.stream, group);
@@ -308,10 +327,11 @@ export class ConsumerSession {
       this.state = 'joined';
       this.tracksLeases = tracksLeases;
       this.ackTimeoutMs = ackTimeoutMs;
+      this.workerLeaseMs = message.worker?.leaseMs;
       this.followsChanges = followsChanges;
       this.defersCommits = message.defersCommits;
       if (response.value.settings !== undefined) events.ordered(response.value.settings);
-      events.joined(incarnation);
+      events.joined(incarnation, message.worker);
     } else if (response?.$case === 'settings') events.ordered(response.value);
     else if (response?.$case === 'settled') this.settled(response.value);
     else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
@@ -351,7 +371,8 @@ export class ConsumerSession {
     }
   }
 
-  private probe(): boolean {
+  /** Sends an empty settlement. Returns false if that is not possible now. */
+  probe(): boolean {
     if (this.state !== 'joined' && this.state !== 'stopping') return false;
     void this.request({ answers: [] });
     return true;
@@ -443,8 +464,8 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
     return eventsOfPacks([gathered]).map((event, at) => ({ id: firstDeliveryId + at, attempt: 1, event }));
   }
   if (response?.$case !== 'deliveries') return [];
-  return response.value.deliveries.flatMap(({ deliveryId: id, attempt, event }) =>
-    event === undefined ? [] : [{ id, attempt, event: plainEvent(eventFromProto(event)) }],
+  return response.value.deliveries.flatMap(({ deliveryId: id, attempt, event, claim }) =>
+    event === undefined ? [] : [{ id, attempt, event: plainEvent(eventFromProto(event)), ...(claim && { claim }) }],
   );
 }
 

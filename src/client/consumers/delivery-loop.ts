@@ -13,6 +13,8 @@ export interface LoopOptions {
   readonly signal?: AbortSignal | undefined;
   /** How long the current iteration may continue after a stop. It works as in `run()`. */
   readonly stopTimeoutMs?: number | undefined;
+  /** How long one iteration may take. It works as in `run()`. */
+  readonly maxRunMs?: number | undefined;
   /** Identifies this consumer to operators, as in `run()`. */
   readonly consumerName?: string | undefined;
 }
@@ -48,7 +50,7 @@ export function deliveryLoop<Out, In>(
 
 async function* yieldDeliveries<Out, In>(
   run: Run<Out, In>,
-  { prefetch = 1, signal: ending, stopTimeoutMs, consumerName }: LoopOptions,
+  { prefetch = 1, signal: ending, stopTimeoutMs, maxRunMs, consumerName }: LoopOptions,
   stop: AbortController,
 ): AsyncGenerator<Delivery<Out, In>, void, undefined> {
   if (!Number.isSafeInteger(prefetch) || prefetch < 0 || prefetch >= LIMITS.groupMemberEvents)
@@ -71,6 +73,7 @@ async function* yieldDeliveries<Out, In>(
     prefetch,
     signal,
     stopTimeoutMs,
+    maxRunMs,
     consumerName,
     onFailure: () => undefined,
   });

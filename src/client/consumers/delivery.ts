@@ -24,6 +24,8 @@ export interface Delivered {
   readonly id: number;
   readonly attempt: number;
   readonly event: Event;
+  /** With it, a worker keeps the job after a reconnect. Absent without `maxRunMs`, and from older nodes. */
+  readonly claim?: string;
 }
 
 export type Nack =
@@ -116,7 +118,7 @@ export class Delivery<Out = Event, In = EventInput> {
     return this.settle(() => this.actions.refuse({ parkedFor: String(reason) }), options);
   }
 
-  /** Restarts the acknowledgement timeout. */
+  /** Restarts the acknowledgement timeout. With `maxRunMs`, it only prolongs a job that is about to time out. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
     throwIfAborted(signal);

@@ -1,9 +1,10 @@
 import { BoundedQueue, FlotillaError, GROUP_ORDERS, type GroupOrder, LIMITS } from '../../base/index.js';
 import { Ordering } from '../../event/index.js';
 import { orderRulesFromProto, type proto } from '../../wire/index.js';
-import { type ConsumerSession, leaseExpired } from './consumer-session.js';
+import { type ConsumerSession, connectionLost, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import { Job } from './job.js';
+import type { LongJobs } from './long-jobs.js';
 
 export interface JobQueueOptions {
   readonly concurrency: number;
@@ -11,6 +12,8 @@ export interface JobQueueOptions {
   readonly prefetch: number;
   /** Calls the handler. Returns true if it is still running; `finished` must then be called later. */
   readonly start: (job: Job) => boolean;
+  /** Set with `maxRunMs`. It then decides when a running job loses its lease. */
+  readonly long: LongJobs | undefined;
 }
 
 /** The delay before a handler's start is reported to the leader. Handlers that finish sooner are not reported. */
@@ -19,6 +22,8 @@ const START_REPORT_MS = 5;
 const BLOCKED_MS = 1000;
 /** How much of the leader's lease grace period may elapse before a handler starts, and again after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
+/** A long job starts with at least this part of its lease, so that it can outlast a failover. */
+const FRESH_LEASE = 0.8;
 
 /**
  * A worker's waiting and running jobs, across connections. A handler keeps its slot and ordering key until it returns.
@@ -50,7 +55,7 @@ export class JobQueue {
   }
 
   get isIdle(): boolean {
-    return this.running.size === 0;
+    return this.running.size === 0 && this.options.long?.isIdle !== false;
   }
 
   joined(session: ConsumerSession): void {
@@ -71,8 +76,14 @@ export class JobQueue {
   add(deliveries: readonly Delivered[], session: ConsumerSession): void {
     const nowMs = performance.now();
     const confirmedMs = session.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
-    const dueMs = nowMs + session.ackTimeoutMs / 2;
-    for (const delivered of deliveries) this.waiting.push(new Job(delivered, session, confirmedMs, dueMs));
+    const dueMs = nowMs + session.leaseMs / 2;
+    const { long } = this.options;
+    for (const delivered of deliveries) {
+      const job = long?.create(delivered, session) ?? new Job(delivered, session);
+      job.confirmedMs = job.leaseLeft < FRESH_LEASE ? Number.NEGATIVE_INFINITY : confirmedMs;
+      job.dueMs = dueMs;
+      this.waiting.push(job);
+    }
     this.checkAt(dueMs);
     this.proceed();
   }
@@ -80,6 +91,7 @@ export class JobQueue {
   finished(job: Job): void {
     this.running.delete(job);
     this.countBusy(job, -1);
+    job.finish();
     this.isStalled = false;
     if (this.blocked.length > 0 && !this.busy.has(this.keyOf(job)))
       for (const each of this.blocked.splice(0)) this.waiting.push(each);
@@ -91,7 +103,15 @@ export class JobQueue {
     const isLost = ({ delivered }: Job): boolean => ids?.has(delivered.id) ?? true;
     this.takeUnstarted(isLost);
     for (const job of this.running) if (job.answer !== 'confirmed' && isLost(job)) job.lose(reason);
+    this.options.long?.lose(reason, isLost);
     this.proceed();
+  }
+
+  /** Call when a session has ended. Only long jobs that have started outlast it. */
+  closed(reason: FlotillaError): void {
+    this.takeUnstarted(() => true);
+    if (this.options.long === undefined) this.lose(connectionLost(reason));
+    else this.options.long.closed(reason);
   }
 
   /** Gives back these deliveries, unless their handlers have started. */
@@ -114,6 +134,7 @@ export class JobQueue {
       job.release();
       job.lose(reason);
     }
+    this.options.long?.lose(reason, () => true);
     clearTimeout(this.timer);
     this.timerMs = Number.NEGATIVE_INFINITY;
   }
@@ -142,8 +163,15 @@ export class JobQueue {
       this.checkAt(job.dueMs);
       return;
     }
-    job.dueMs = nowMs + job.session.ackTimeoutMs;
-    if (!this.options.start(job)) return;
+    if (job.leaseLeft === 0) {
+      job.release();
+      return;
+    }
+    job.start(nowMs);
+    if (!this.options.start(job)) {
+      job.finish();
+      return;
+    }
     this.running.add(job);
     this.countBusy(job, 1);
     this.checkAt(nowMs + START_REPORT_MS);
@@ -154,9 +182,9 @@ export class JobQueue {
     this.isRenewing = true;
     const jobs = this.waiting.drain();
     for (const job of jobs) this.waiting.push(job);
-    const [result] = jobs.map(({ delivered }) => session.answer('hold', delivered.id));
-    const failures = await result;
-    this.takeUnstarted(({ delivered }) => failures?.has(delivered.id) === true);
+    const ids = jobs.map(({ delivered }) => delivered.id);
+    const failures = await (this.options.long?.renew(session, 'hold', jobs) ?? session.answerAll('hold', ids));
+    this.takeUnstarted(({ delivered }) => failures.has(delivered.id));
     const nowMs = performance.now();
     for (const job of jobs) job.confirmedMs = nowMs;
     this.isRenewing = false;
@@ -173,7 +201,9 @@ export class JobQueue {
   private check(): void {
     this.timerMs = Number.POSITIVE_INFINITY;
     const nowMs = performance.now();
-    for (const job of this.running) this.checkRunning(job, nowMs);
+    for (const job of this.running)
+      if (this.options.long === undefined) this.checkRunning(job, nowMs);
+      else job.reportStart();
     for (const job of this.takeUnstarted((each) => !this.keepsWaiting(each, nowMs))) {
       job.release();
       this.isStalled = true;
@@ -194,7 +224,7 @@ export class JobQueue {
     } else {
       const error = `the handler did not finish within ${session.ackTimeoutMs} ms`;
       session.refuse(delivered.id, { afterMs: 1, error }).catch(() => undefined);
-      job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; raise ackTimeoutMs or call extend()`));
+      job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; set maxRunMs, raise ackTimeoutMs or call extend()`));
     }
   }
 

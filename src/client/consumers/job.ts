@@ -8,12 +8,12 @@ import type { Delivered, DeliveryActions, Nack } from './delivery.js';
 
 /** A worker's record of one delivery, from its arrival until its handler returns. */
 export class Job implements DeliveryActions {
-  readonly delivered: Delivered;
-  readonly session: ConsumerSession;
+  delivered: Delivered;
+  session: ConsumerSession;
   /** When the leader last confirmed the lease. */
-  confirmedMs: number;
+  confirmedMs = 0;
   /** When a running job times out, or a waiting one is released. */
-  dueMs: number;
+  dueMs = 0;
   private isStartReported = false;
   /** The reason the lease ended, or undefined while it is held. */
   lost: FlotillaError | undefined = undefined;
@@ -28,11 +28,9 @@ export class Job implements DeliveryActions {
   private acknowledged: Promise<unknown> | undefined = undefined;
   private controller: AbortController | undefined = undefined;
 
-  constructor(delivered: Delivered, session: ConsumerSession, confirmedMs: number, dueMs: number) {
+  constructor(delivered: Delivered, session: ConsumerSession) {
     this.delivered = delivered;
     this.session = session;
-    this.confirmedMs = confirmedMs;
-    this.dueMs = dueMs;
   }
 
   /** Created on first use, because it costs more than the rest of a delivery. */
@@ -48,6 +46,21 @@ export class Job implements DeliveryActions {
 
   get isOpen(): boolean {
     return this.lost === undefined && this.answer === 'none';
+  }
+
+  /** The part of its lease that is left, from 0 to 1. Only a long job knows that before it starts. */
+  get leaseLeft(): number {
+    return 1;
+  }
+
+  /** Call before the handler. */
+  start(nowMs: number): void {
+    this.dueMs = nowMs + this.session.ackTimeoutMs;
+  }
+
+  /** Call when the handler has returned. */
+  finish(): void {
+    // Only a long job keeps a lease beyond that.
   }
 
   lose(reason: FlotillaError): void {
@@ -85,12 +98,13 @@ export class Job implements DeliveryActions {
 
   /** Repeated calls share one result. */
   async acknowledge(): Promise<void> {
+    await (this.acknowledged ?? this.settle(() => this.sendAcknowledgement('done'), true));
+  }
+
+  protected async sendAcknowledgement(verb: 'done' | 'handled'): Promise<void> {
     const { id } = this.delivered;
-    const send = async (): Promise<void> => {
-      const failure = (await this.session.answer('done', id)).get(id);
-      if (failure !== undefined) throw failure;
-    };
-    await (this.acknowledged ?? this.settle(send, true));
+    const failure = (await this.session.answer(verb, id)).get(id);
+    if (failure !== undefined) throw failure;
   }
 
   async refuse(refusal: Nack): Promise<void> {
@@ -107,11 +121,16 @@ export class Job implements DeliveryActions {
     await this.session.extend(this.delivered.id);
   }
 
-  private checkDue(): void {
+  /** Sends a settlement. `attempt` uses the job's current session. */
+  protected send<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    return attempt();
+  }
+
+  protected checkDue(): void {
     this.isOverdue = performance.now() >= this.dueMs;
   }
 
-  private beginSettlement(): void {
+  protected beginSettlement(): void {
     this.answer = 'sent';
     this.hasLostLeader = false;
     this.checkDue();
@@ -121,7 +140,7 @@ export class Job implements DeliveryActions {
     if (this.answer !== 'none') throw new FlotillaError('DELIVERY_EXPIRED', 'this delivery is already settled');
     if (this.lost !== undefined) throw this.lost;
     this.beginSettlement();
-    const result = send().then(
+    const result = this.send(send).then(
       (value) => {
         this.answer = 'confirmed';
         return value;
@@ -138,11 +157,15 @@ export class Job implements DeliveryActions {
   /** Handles a failed settlement. Another settlement may be sent, unless the outcome of this one is unknown. */
   rejected(error: FlotillaError): void {
     const { code, reason, uncertain } = error;
-    this.hasLostLeader = uncertain || code === 'NOT_LEADER' || code === 'NO_LEADER' || code === 'SHUTTING_DOWN';
+    this.hasLostLeader = isLeaderLost(error);
     this.lacksSpace = code === 'DISK_NEARLY_FULL';
     if (uncertain) return;
     if (code === 'DELIVERY_EXPIRED') this.lose(reason === 'JOB_CANCELLED' ? error : leaseExpired());
     this.answer = 'none';
     this.acknowledged = undefined;
   }
+}
+
+export function isLeaderLost({ code, uncertain }: FlotillaError): boolean {
+  return uncertain || code === 'NOT_LEADER' || code === 'NO_LEADER' || code === 'SHUTTING_DOWN';
 }

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { excerpt, type NamespaceFilter, shorten } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { RetryState } from '../connection/retry-state.js';
@@ -13,6 +13,7 @@ import { Delivery } from './delivery.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
+import { LongJobs } from './long-jobs.js';
 
 /**
  * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted its lease.
@@ -27,6 +28,7 @@ export interface WorkerOptions<Out, In> {
   readonly prefetch: number;
   readonly consumerName: string | undefined;
   readonly stopTimeoutMs: number | undefined;
+  readonly maxRunMs: number | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -56,9 +58,12 @@ export class Worker<Out, In> {
   private readonly group: WorkerGroup<Out, In>;
   private readonly options: WorkerOptions<Out, In>;
   private readonly jobs: JobQueue;
+  private readonly long: LongJobs | undefined;
   private readonly stopping = new AbortController();
   /** Aborted when a stopping worker's handlers have finished or the stop timeout has expired. */
   private readonly drained = new AbortController();
+  /** Aborted when the worker needs no further session. Long jobs need one until they have drained. */
+  private readonly leaving = new AbortController();
   private readonly declineWarning: DeclineWarning;
   private session: ConsumerSession | undefined;
   /** The last session that a leader confirmed. */
@@ -67,11 +72,14 @@ export class Worker<Out, In> {
   private failure: { readonly error: unknown } | undefined;
 
   constructor(group: WorkerGroup<Out, In>, options: WorkerOptions<Out, In>) {
-    const { concurrency, prefetch } = options;
+    const { concurrency, prefetch, maxRunMs } = options;
     this.group = group;
     this.options = options;
     this.declineWarning = new DeclineWarning(group.context, group.name, this.stopping.signal);
-    this.jobs = new JobQueue({ concurrency, prefetch, start: (job) => this.start(job) });
+    const clock = group.context.cluster.security.jobClock;
+    this.long =
+      maxRunMs === undefined ? undefined : new LongJobs({ maxRunMs, clock, onIdle: () => this.checkDrained() });
+    this.jobs = new JobQueue({ concurrency, prefetch, long: this.long, start: (job) => this.start(job) });
   }
 
   /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
@@ -89,10 +97,12 @@ export class Worker<Out, In> {
     const release = onAbort([this.options.signal], () => this.stop());
     const following = this.follow().catch((error: unknown) => {
       if (!this.stopping.signal.aborted) this.stop({ error });
+      this.jobs.lose(connectionLost(toFlotillaError(error)));
     });
     await new Promise<void>((resolve) => onAbort([this.stopping.signal], resolve));
     release();
     await this.drain();
+    this.leaving.abort();
     this.jobs.abandon();
     await this.session?.leave();
     await following;
@@ -102,6 +112,7 @@ export class Worker<Out, In> {
   private stop(failure?: { readonly error: unknown }): void {
     this.failure ??= failure;
     this.stopping.abort();
+    if (this.long === undefined) this.leaving.abort();
     this.session?.cancelCredit();
     this.jobs.stop();
   }
@@ -115,7 +126,7 @@ export class Worker<Out, In> {
   /** Joins the consumer group at the leader, and rejoins after each failure until the worker stops. */
   private async follow(): Promise<void> {
     const { context, name: group } = this.group;
-    const { signal } = this.stopping;
+    const { signal } = this.leaving;
     const { consumerName = '' } = this.options;
     const retry = new RetryState(context, { isRead: true, needsLeader: true, signal });
     let incarnation = '';
@@ -125,17 +136,20 @@ export class Worker<Out, In> {
       const join = { group, leaderOnly: context.followLeader && !retry.isRelayed, incarnation, consumerName };
       const failure = await session.follow(join, retry.attemptTimeoutMs(), {
         ordered: (settings) => this.jobs.ordered(settings),
-        joined: (joined) => {
+        claim: () => this.long?.claim(),
+        joined: (joined, worker) => {
           incarnation = joined;
           retry.recordResponse();
           retry.progress();
           this.joined = session;
+          this.long?.joined(session, worker);
+          if (this.stopping.signal.aborted) session.cancelCredit();
           this.jobs.joined(session);
         },
         delivered: (deliveries) => this.jobs.add(deliveries, session),
         expired: (ids, reason) => this.jobs.lose(reason, new Set(ids)),
         erased: (ids) => this.jobs.releaseUnstarted(new Set(ids)),
-        closed: (reason) => this.jobs.lose(connectionLost(reason)),
+        closed: (reason) => this.jobs.closed(reason),
       });
       if (signal.aborted) break;
       await retry.failed(failure, { isEndless: true });
@@ -197,6 +211,10 @@ export class Worker<Out, In> {
       if (!this.drained.signal.aborted) this.fail(job, delivery, error);
     }
     this.jobs.finished(job);
+    this.checkDrained();
+  }
+
+  private checkDrained(): void {
     if (this.jobs.isIdle && this.stopping.signal.aborted) this.drained.abort();
   }
 

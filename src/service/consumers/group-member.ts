@@ -16,7 +16,7 @@ import {
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import { type ConsumerHandle, ExpiredDeliveries, type Stream } from '../../stream/index.js';
+import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import {
   type AppendAdmission,
@@ -62,7 +62,7 @@ export interface MemberSessionOptions {
 interface Joined {
   /** Returns a promise if the relay applies backpressure. Never rejects. */
   submit(request: MemberRequest): Promise<void> | undefined;
-  leave(): void;
+  leave(): Promise<void> | undefined;
 }
 
 /** The relayed forms of a consumer's requests and responses, with batches and errors as plain data. */
@@ -108,10 +108,12 @@ export class MemberSession {
   async run(): Promise<void> {
     try {
       await Promise.race([this.receive(), this.over]);
+      // Otherwise a node that stops next would wait for this worker after its restart.
+      await this.joined?.leave();
     } finally {
       this.isOver = true;
       this.onAnswered();
-      this.joined?.leave();
+      void this.joined?.leave();
     }
   }
 
@@ -178,11 +180,7 @@ export class MemberSession {
     if (this.joined !== undefined) throw invalidArgument('join: this consumer has already joined');
     const { streams, caller, dispatcher } = this.options;
     const scope = authorizeCall(caller, OPERATIONS.consume, request);
-    const { consumerName = '' } = request;
-    if (consumerName.length > LIMITS.consumerNameLength || hasControls(consumerName))
-      throw invalidArgument(
-        `join.consumer_name: must be at most ${LIMITS.consumerNameLength} characters, without control characters`,
-      );
+    checkJoin(request);
     const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
       await withLeaderHint(streams, stream, async () => {
@@ -202,9 +200,55 @@ export class MemberSession {
   private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
     const { stream: name, group, incarnation = '', tracksLeases = false, followsChanges = false } = request;
     requireIncarnation(stream, incarnation, 'join.incarnation');
-    const handle = await stream.consumers.join(group, {
+    const { caller } = this.options;
+    const authorize = (): void => {
+      requireAccess(stream, group, { caller, operation: OPERATIONS.consume, streamName: name, scope });
+      requireOpenGroup(stream, group);
+    };
+    const worker = request.worker && {
+      id: `${caller.accountRef ?? ''} ${request.worker.id}`,
+      claims: request.worker.claims,
+      authorize,
+    };
+    const handle = await stream.consumers.join(group, this.portFor(stream, request, scope), worker);
+    // The consumer left while the join was in progress.
+    if (this.isOver) return await handle.leave();
+    try {
+      authorize();
+    } catch (error) {
+      void handle.leave();
+      throw error;
+    }
+    this.joined = {
+      submit: ({ settlement, credit }) => {
+        if (settlement !== undefined)
+          void this.settled(settlement, (onLongDelay) =>
+            this.settleHere(
+              { stream, name, handle },
+              settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay },
+            ),
+          );
+        if (credit > 0) handle.grant(credit);
+        return undefined;
+      },
+      leave: () => handle.leave(this.dismissal !== undefined),
+    };
+    await this.send({
+      kind: 'joined',
+      group: infoOf(stream, group),
+      incarnation: stream.group.incarnation,
+      tracksLeases,
+      ...(followsChanges && { followsChanges }),
+      defersCommits: true,
+      ...(handle.worker && { worker: handle.worker }),
+    });
+  }
+
+  private portFor(stream: Stream, request: JoinRequest, scope?: Scope): ConsumerPort {
+    const { group, tracksLeases, followsChanges, consumerName } = request;
+    return {
       address: this.options.call.address,
-      name: request.consumerName,
+      name: consumerName,
       follows: (settings) => {
         if (!followsChanges || !isVisible({ settings }, scope)) return false;
         void this.send({ kind: 'settings', settings });
@@ -232,46 +276,7 @@ export class MemberSession {
         const leader = this.options.streams.leaderAddress(stream);
         this.endWith(errorFromRecord({ ...errorToRecord(reason), leader }));
       },
-    });
-    // The consumer left while the join was in progress.
-    if (this.isOver) {
-      handle.leave();
-      return;
-    }
-    try {
-      requireAccess(stream, group, {
-        caller: this.options.caller,
-        operation: OPERATIONS.consume,
-        streamName: name,
-        scope,
-      });
-      requireOpenGroup(stream, group);
-    } catch (error) {
-      handle.leave();
-      throw error;
-    }
-    this.joined = {
-      submit: ({ settlement, credit }) => {
-        if (settlement !== undefined)
-          void this.settled(settlement, (onLongDelay) =>
-            this.settleHere(
-              { stream, name, handle },
-              settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay },
-            ),
-          );
-        if (credit > 0) handle.grant(credit);
-        return undefined;
-      },
-      leave: () => handle.leave(this.dismissal !== undefined),
     };
-    await this.send({
-      kind: 'joined',
-      group: infoOf(stream, group),
-      incarnation: stream.group.incarnation,
-      tracksLeases,
-      ...(followsChanges && { followsChanges }),
-      defersCommits: true,
-    });
   }
 
   private async settleHere(
@@ -309,6 +314,7 @@ export class MemberSession {
       leave: () => {
         leaving.abort();
         relay.cancel();
+        return undefined;
       },
     };
     void this.follow(relay, stream);
@@ -402,6 +408,19 @@ export class MemberSession {
     if (--this.openSettlements === 0 && this.dismissal !== undefined) this.endWith(this.dismissal);
     this.onAnswered();
   }
+}
+
+function checkJoin({ consumerName = '', worker, tracksLeases }: JoinRequest): void {
+  if (consumerName.length > LIMITS.consumerNameLength || hasControls(consumerName))
+    throw invalidArgument(
+      `join.consumer_name: must be at most ${LIMITS.consumerNameLength} characters, without control characters`,
+    );
+  if (worker === undefined) return;
+  if (tracksLeases !== true) throw invalidArgument('join.worker: requires tracks_leases');
+  if (worker.id === '' || worker.id.length > LIMITS.workerIdLength)
+    throw invalidArgument(`join.worker.id: must have 1 to ${LIMITS.workerIdLength} characters`);
+  if (worker.claims.length > LIMITS.groupMemberEvents)
+    throw invalidArgument(`join.worker.claims: exceeds the limit of ${LIMITS.groupMemberEvents} jobs per consumer`);
 }
 
 /** Adapts a call relayed by another node to a `MemberStream`. */

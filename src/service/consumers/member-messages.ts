@@ -1,6 +1,6 @@
 import type { FlotillaError } from '../../base/index.js';
 import type { GroupSettings } from '../../machine/stream/index.js';
-import type { Delivery, Settlement } from '../../stream/index.js';
+import type { Delivery, Settlement, WorkerJoined } from '../../stream/index.js';
 import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';
 import type { JobResponse } from './responses.js';
@@ -20,10 +20,11 @@ export interface JoinRequest {
   readonly leaderOnly?: boolean;
   /** The join is rejected if the stream's incarnation differs. */
   readonly incarnation?: string | undefined;
-  /** For `tracksLeases`, `followsChanges` and `consumerName`, see `JoinGroup` in the protocol. */
+  /** For this field and the following ones, see `JoinGroup` in the protocol. */
   readonly tracksLeases?: boolean;
   readonly followsChanges?: boolean;
   readonly consumerName?: string;
+  readonly worker?: { readonly id: string; readonly claims: readonly string[] } | undefined;
 }
 
 /** A message from a consumer. */
@@ -42,6 +43,7 @@ export type MemberAnswer =
       readonly tracksLeases?: boolean;
       readonly followsChanges?: true;
       readonly defersCommits?: true;
+      readonly worker?: WorkerJoined;
     }
   /** Sent only to consumers that set `followsChanges`. */
   | { readonly kind: 'settings'; readonly settings: GroupSettings }

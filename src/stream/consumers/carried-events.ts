@@ -1,22 +1,17 @@
 import type { OpenEvent } from './open-event.js';
 
-/** Tracks the events that were in flight when the filter or the order changed (see `OpenEvent.isCarried`). */
+/** Tracks the events that keep their leases while the log is read again (see `OpenEvent.isCarried`). */
 export class CarriedEvents {
   private readonly inFlight = new Set<OpenEvent>();
   /** The keys of those that were settled since the last change. The new feed may still read their duplicates. */
   private readonly settled = new Set<number>();
   /** Those that retention removed before the change. The new feed neither reads nor counts them. */
   private readonly removed = new Set<OpenEvent>();
-  private isDetached = false;
+  /** The highest key of a carried event, settled or not, that the ledger does not cover, or 0. */
+  lastKey = 0;
 
   get size(): number {
     return this.inFlight.size;
-  }
-
-  /** The highest key of a carried event, settled or not, that the ledger does not cover, or 0. */
-  get lastKey(): number {
-    if (this.isDetached) return 0;
-    return [...this.settled, ...this.all().map(({ key }) => key)].reduce((max, key) => Math.max(max, key), 0);
   }
 
   all(): OpenEvent[] {
@@ -26,19 +21,24 @@ export class CarriedEvents {
   /** Starts a change. The old feed has counted the events before `firstCounter` as removed, except for `held`. */
   carry(held: readonly OpenEvent[], firstCounter: number): void {
     this.settled.clear();
-    this.isDetached = false;
+    this.lastKey = 0;
     for (const open of held) {
       if (!open.isCarried && open.key < firstCounter) this.removed.add(open);
       // Settle only the event itself, because the non-matching events just before it may match the new filter.
       open.first = open.counter;
-      open.isCarried = true;
-      open.requireHistory();
-      this.inFlight.add(open);
+      this.add(open);
     }
   }
 
+  add(open: OpenEvent): void {
+    open.isCarried = true;
+    open.requireHistory();
+    this.inFlight.add(open);
+    this.lastKey = Math.max(this.lastKey, open.key);
+  }
+
   detach(): void {
-    this.isDetached = true;
+    this.lastKey = 0;
     for (const open of this.inFlight) {
       open.isDetached = true;
       open.reloadedFor = undefined;

@@ -3,6 +3,7 @@ import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, GroupSettings } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../base/ports.js';
+import type { OpenEvent } from './open-event.js';
 
 /** An event as a consumer receives it. */
 export interface Delivery {
@@ -11,6 +12,33 @@ export interface Delivery {
   /** The attempt number, starting at 1. */
   readonly attempt: number;
   readonly event: Event;
+  /** Set for a recorded worker, which sends it back to keep the job after a reconnect. */
+  readonly claim?: string;
+}
+
+/** A worker whose leases outlast its session. */
+export interface WorkerJoin {
+  /** Qualified by its account. */
+  readonly id: string;
+  /** The claims of the jobs that it is running. */
+  readonly claims: readonly string[];
+  /** Throws unless the caller may join. Called before anything is stored. */
+  readonly authorize: () => void;
+}
+
+export interface WorkerJoined {
+  readonly leaseMs: number;
+  /** For each claim, the delivery id under which the worker holds the job, or 0 if it is refused. */
+  readonly deliveryIds: readonly number[];
+  /** The positions of the refused claims whose jobs were cancelled. */
+  readonly cancelled: readonly number[];
+}
+
+/** A recorded worker in one of its sessions. */
+export interface SessionWorker {
+  readonly id: string;
+  readonly leaseMs: number;
+  readonly claimFor: (open: OpenEvent, deliveryId: number) => string;
 }
 
 /** The leader's connection to a consumer. */
@@ -118,9 +146,11 @@ export interface ConsumerHandle {
   eventIdOf(delivery: number): Event['id'] | undefined;
   /**
    * Leaves the consumer group. Held events are redelivered immediately. If the node disconnected the consumer
-   * (`isDismissed`), they are not suspected of causing a crash.
+   * (`isDismissed`), they are not suspected of causing a crash. A recorded worker keeps its leases instead, and
+   * the promise resolves when its record is up to date.
    */
-  leave(isDismissed?: boolean): void;
+  leave(isDismissed?: boolean): Promise<void> | undefined;
+  readonly worker?: WorkerJoined;
 }
 
 /** The leader's record of a consumer. */
@@ -128,6 +158,7 @@ export class ConsumerState {
   readonly port: ConsumerPort;
   /** Unique among the consumers of one `Runner`. */
   readonly id: number;
+  readonly worker: SessionWorker | undefined;
   /** The number of events that the consumer holds. */
   inFlight = 0;
   /** The part of `inFlight` whose acknowledgements are deferred. */
@@ -152,7 +183,8 @@ export class ConsumerState {
   /** The number of the newest delivery that the consumer has settled. */
   lastAnswered = 0;
 
-  constructor(port: ConsumerPort, id: number) {
+  constructor(port: ConsumerPort, id: number, worker?: SessionWorker) {
+    this.worker = worker;
     this.port = port;
     this.id = id;
   }

@@ -32,7 +32,7 @@ import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../lookup/event-lookup.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog.js';
-import type { ConsumerHandle, ConsumerPort, Delivery } from './consumer.js';
+import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './consumer.js';
 import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './expiring-jobs.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import type { Job } from './jobs.js';
@@ -45,6 +45,7 @@ import { RunningGroups } from './running-groups.js';
 import { SingleJobs } from './single-jobs.js';
 import type { CountedLog } from './tally.js';
 import { UnfinishedEvents } from './unfinished-events.js';
+import { joinWorker } from './worker-join.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
@@ -81,6 +82,8 @@ export class Consumers {
   private readonly running: RunningGroups;
   /** When this node became the leader. Undefined on a follower. */
   private electedMs: number | undefined;
+  /** The last term in which this node has looked for the recorded workers of earlier leaders. */
+  private establishedTerm: Term | undefined;
   private runs = 0;
   /** Serializes replays, drops, cancellations and removals, each of which depends on the parked copies. */
   private readonly unparks = new SerialQueue();
@@ -414,9 +417,16 @@ export class Consumers {
   }
 
   /** Rejects with NOT_FOUND if the consumer group does not exist, or with NOT_LEADER on a follower. */
-  async join(name: string, port: ConsumerPort): Promise<ConsumerHandle> {
+  async join(name: string, port: ConsumerPort, worker?: WorkerJoin): Promise<ConsumerHandle> {
     // Ensures that a new leader has applied all entries from earlier terms.
     await this.options.group.confirmReadIndex();
+    if (worker !== undefined && this.options.activeVersion.has(FEATURES.longJobs)) {
+      const state = this.stateOf(name);
+      worker.authorize();
+      const runner = (): Promise<Runner> => this.runnerOf(name);
+      const group = { state, local: this.localOf(state), log: this.log, single: this.single, runner };
+      return await joinWorker(group, port, worker);
+    }
     for (;;) {
       const runner = await this.runnerOf(name);
       if (!runner.isSuspended) return runner.join(port);
@@ -458,10 +468,15 @@ export class Consumers {
       this.prune();
     }
     this.running.onTurn();
+    const { group } = this.options;
+    if (!isLeader || group.term === this.establishedTerm || !group.isEstablishedLeader) return;
+    this.establishedTerm = group.term;
+    for (const state of group.state.machine.groups.all()) if (state.workers) this.localOf(state).workers.elected();
   }
 
   stop(): void {
     this.running.stop(new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node'));
+    for (const { workers } of this.groups.values()) workers.stop();
   }
 
   private startRunner(state: ConsumerGroup): Runner {

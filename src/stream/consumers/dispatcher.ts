@@ -152,7 +152,8 @@ export class DeliveryDispatcher {
 
   newLease(member: ConsumerState, isStarted: boolean): Lease {
     const graceMs = member.port.kind === 'tracking' ? LIMITS.leaseGraceMs : 0;
-    return { member, untilMs: this.options.clock.nowMs() + this.settings.ackTimeoutMs + graceMs, isStarted };
+    const leaseMs = member.worker?.leaseMs ?? this.settings.ackTimeoutMs;
+    return { member, untilMs: this.options.clock.nowMs() + leaseMs + graceMs, isStarted };
   }
 
   dispatch(): void {
@@ -305,7 +306,10 @@ export class DeliveryDispatcher {
     const lease = this.newLease(member, false);
     const deliveries = events
       .sort((left, right) => left.counter - right.counter)
-      .map((open): Delivery => ({ id: leases.grant(open, lease), attempt: open.attempt, event: open.event }));
+      .map((open): Delivery => {
+        const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
+        return member.worker ? { claim: member.worker.claimFor(open, delivery.id), ...delivery } : delivery;
+      });
     this.limiter?.sent(events, member);
     const resume = (): void => {
       member.isWaiting = false;

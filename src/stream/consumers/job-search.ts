@@ -13,9 +13,9 @@ import type { Clock } from '../../raft-group/index.js';
 import { compileStoredFilter } from '../../wire/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { childrenOf } from '../lookup/descendants.js';
-import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.js';
+import type { QueuedEvent } from '../lookup/due-copies.js';
 import type { EventLookup } from '../lookup/event-lookup.js';
-import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
+import type { ScannedLog } from '../lookup/log-scan.js';
 import { findUnlinkedCopy } from '../schedule/find-due-copy.js';
 import { PendingEvents } from '../schedule/pending-events.js';
 import { cancelledNamespace, generationOf } from './cancel-marker.js';
@@ -26,7 +26,7 @@ import type { JobInfo } from './jobs.js';
 import { outcomesIn } from './ledger-filter.js';
 import { unknownGroup } from './local-group.js';
 import { parkedNamespaces } from './parked.js';
-import { EventSet } from './tally.js';
+import { eventAt, isUnsettled } from './single-event.js';
 
 export interface JobSource {
   readonly log: ScannedLog;
@@ -121,9 +121,11 @@ function classify(
   const { ledger, replays, unparked, cancelled = [] } = stateAt(0);
   const at = own?.id.counter ?? 0;
   const outcome = own === undefined || isIn(cancelled, at) ? 'settled' : outcomesIn(ledger)(own);
-  const isUnsettled = own !== undefined && outcome === 'open' && EventSet.unsettled(stateAt(at), at, at).has(own);
   const replaying = copies.map(({ copyId }) => copyId.counter).filter((copy) => isIn(replays, copy));
-  const waiting = [...(isUnsettled ? [at] : []), ...replaying.filter((copy) => !isIn(cancelled, copy))];
+  const waiting = [
+    ...(own && isUnsettled(stateAt(at), own) ? [at] : []),
+    ...replaying.filter((copy) => !isIn(cancelled, copy)),
+  ];
   const parked = copies.filter(({ copyId }) => !isIn(unparked, copyId.counter));
   const open = outcome === 'missed' ? [at, ...waiting] : waiting;
   const counters = { open, parked: parked.map(({ copyId }) => copyId.counter) };
@@ -155,10 +157,4 @@ export function infoOf(
 
 function isScheduled(event: Event | undefined): boolean {
   return event?.deliverAt !== undefined && event.deliverAt > event.timestampMs;
-}
-
-/** Unlike `EventLookup.get`, this applies a filter as the feed does, which ignores added tags. */
-async function eventAt(log: ScannedLog, filter: GroupFilter, counter: number): Promise<QueuedEvent | undefined> {
-  for await (const { events } of scanLog(log, filter, [counter, counter])) if (events.length > 0) return events[0];
-  return undefined;
 }

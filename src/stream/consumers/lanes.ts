@@ -156,7 +156,7 @@ export class Lanes {
 
   private laneOf(open: OpenEvent): Lane | undefined {
     // The cursor of a deferred key needs its events in order, even if the order has been changed to `none`.
-    if (this.order === 'none' && open.reloadedFor === undefined) return undefined;
+    if (this.order === 'none' && open.reloadedFor === undefined && !open.isDetached) return undefined;
     const name = this.keyOf(open);
     let lane = this.lanes.get(name);
     if (lane === undefined) {

@@ -81,12 +81,28 @@ export class DeliveryLeases {
     const page = present(this.pages.get(pageOf(open.delivery)), 'the lease has no page');
     page.events[open.delivery % PAGE_EVENTS] = undefined;
     if (--page.count === 0) this.pages.delete(pageOf(open.delivery));
-    const { member } = leaseOf(open);
-    member.inFlight--;
-    if (open.history?.isIsolated === true && --member.isolated === 0) member.limit = Number.POSITIVE_INFINITY;
+    removeFromConsumer(open);
     open.lease = undefined;
     this.size--;
   }
+
+  /** Gives a lease to another consumer, under the same delivery id. */
+  move(open: OpenEvent, lease: Lease): void {
+    const { member } = lease;
+    member.inFlight++;
+    if (open.history?.isIsolated === true) {
+      member.isolated++;
+      member.limit = Math.min(member.limit, leaseOf(open).member.limit);
+    }
+    removeFromConsumer(open);
+    this.extend(open, lease);
+  }
+}
+
+function removeFromConsumer(open: OpenEvent): void {
+  const { member } = leaseOf(open);
+  member.inFlight--;
+  if (open.history?.isIsolated === true && --member.isolated === 0) member.limit = Number.POSITIVE_INFINITY;
 }
 
 function pageOf(number: number): number {

@@ -19,6 +19,7 @@ import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './ru
 import type { Cancelling } from './settlements.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
+import { WorkerRecords } from './worker-records.js';
 
 export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> {
   readonly deferred: DeferredProgress;
@@ -52,6 +53,7 @@ const OUTCOME_POLL_MS = 2;
 
 /** Everything that this node keeps in memory for one consumer group. It outlives the consumer group's runners. */
 export class LocalGroup {
+  readonly workers: WorkerRecords;
   private readonly name: string;
   private readonly options: LocalGroupOptions;
   private running: Running | undefined;
@@ -67,6 +69,11 @@ export class LocalGroup {
   constructor(name: string, options: LocalGroupOptions) {
     this.name = name;
     this.options = options;
+    this.workers = new WorkerRecords(name, {
+      ...options,
+      holders: () => this.runner?.workerLeases.holders ?? new Set(),
+      onComplete: () => this.runner?.wake(),
+    });
   }
 
   get runner(): Runner | undefined {
@@ -121,7 +128,9 @@ export class LocalGroup {
     const isDeleted = this.state === undefined;
     if (isDeleted || this.options.group.role !== 'leader') this.counts = undefined;
     if (isDeleted) this.rate = undefined;
-    return isDeleted && this.running === undefined && !this.isWriting;
+    const isUnused = isDeleted && this.running === undefined && !this.isWriting;
+    if (isUnused) this.workers.stop();
+    return isUnused;
   }
 
   /** Runs `store`, which changes the filter or the order, when all earlier progress has been applied. */
@@ -225,9 +234,12 @@ export class LocalGroup {
         'NOT_READY',
         `consumer group "${this.name}" is still writing earlier acknowledgements; join it again`,
       );
+    if (!group.isEstablishedLeader) throw new FlotillaError('NOT_READY', 'the new leader is catching up; try again');
+    const { workers } = this;
+    workers.elected();
     const skips = this.skipsOf(state);
     const runner: Runner = new Runner({
-      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred, matcher, onAhead },
+      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred, matcher, onAhead, workers },
       // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),
@@ -238,6 +250,7 @@ export class LocalGroup {
         this.running = undefined;
         this.stoppedWriters.add(runner);
         skips.restart();
+        workers.leasesLost();
         this.options.onStopped();
       },
     });

@@ -66,8 +66,8 @@ export class OpenEvent {
   /** The deferred ordering key for which the event was reloaded. Settling the event advances that key's cursor. */
   reloadedFor: string | undefined = undefined;
   /**
-   * Whether the event was in flight when the filter or the order changed. Such a carried event keeps its lease, and the
-   * new feed reads it again as a duplicate.
+   * Whether the event was in flight when the filter or the order changed, or was claimed from an earlier runner. Such a
+   * carried event keeps its lease, and the new feed reads it again as a duplicate.
    */
   isCarried = false;
   /** Whether a carried event is settled in the ledger, because the position and the cursors may be rewound. */

@@ -31,7 +31,9 @@ export interface GroupReadAheadOptions {
   readonly progress: ProgressCommitter;
   readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
-  readonly carriedThrough: number;
+  readonly carriedThrough: () => number;
+  /** Nothing is read until all workers have claimed their jobs, which must block their keys first. */
+  readonly workers: { readonly isIncomplete: boolean };
   readonly signal: AbortSignal;
   /** Called with the events that were read. It must add them to the lanes (the per-key delivery queues). */
   readonly onRead: (events: readonly OpenEvent[]) => void;
@@ -261,7 +263,7 @@ export class GroupReadAhead {
 
   private get wantsEvents(): boolean {
     const { members, readyCount } = this.options.dispatcher;
-    if (members.size + this.filling.length === 0) return false;
+    if (members.size + this.filling.length === 0 || this.options.workers.isIncomplete) return false;
     if (readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
     // A feed that has stopped following is always awake, so `fill` compares its position instead.
     const hasUnread = (members.size > 0 && this.feed.hasMore) || (this.filling.length > 0 && !this.feed.isAtEnd);
@@ -276,7 +278,7 @@ export class GroupReadAhead {
   }
 
   private get isCatchingUp(): boolean {
-    return this.feed.isCatchingUp || this.feed.through < this.options.carriedThrough;
+    return this.feed.isCatchingUp || this.feed.through < this.options.carriedThrough();
   }
 
   private get loadedCount(): number {

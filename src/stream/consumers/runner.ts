@@ -1,10 +1,17 @@
 import { CoalescedTask } from '../../async/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, rateLimitOf } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  isIn,
+  type RecordedWorker,
+  rateLimitOf,
+} from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
+import { type ClaimedJob, claimFor } from './claims.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from './consumer.js';
 import { DeliveryDispatcher } from './dispatcher.js';
 import { type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
@@ -19,6 +26,8 @@ import type { RateWindow } from './rate-window.js';
 import { Settlements, type SettlementsOptions } from './settlements.js';
 import { SpacePause } from './space-pause.js';
 import { loadEvents, nextToLoad } from './unloaded-events.js';
+import { WorkerLeases } from './worker-leases.js';
+import { type WorkerRecords, workerLeaseMsOf } from './worker-records.js';
 import { type SourceOptions, WorkingSet } from './working-set.js';
 
 export interface RunnerOptions extends SourceOptions {
@@ -27,6 +36,7 @@ export interface RunnerOptions extends SourceOptions {
   readonly firstDelivery: number;
   readonly append: AppendProgress;
   readonly deferred: DeferredProgress;
+  readonly workers: WorkerRecords;
   readonly cancelling: SettlementsOptions['cancelling'];
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
   readonly rateWindow: (group: ConsumerGroup) => RateWindow;
@@ -62,7 +72,7 @@ export interface Waits {
   readonly skippedMs: number | undefined;
 }
 
-/** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
+/** Runs a consumer group on the leader. Leases are only in memory, so a new runner redelivers unclaimed events. */
 export class Runner {
   private readonly options: RunnerOptions;
   private readonly progress: ProgressCommitter;
@@ -70,6 +80,7 @@ export class Runner {
   private readonly dispatcher: DeliveryDispatcher;
   private readonly workingSet: WorkingSet;
   private readonly settlements: Settlements;
+  readonly workerLeases: WorkerLeases;
   private readonly losses: LossNotices;
   private readonly space: SpacePause;
   private joins = 0;
@@ -120,6 +131,11 @@ export class Runner {
       workingSet: this.workingSet,
       ...shared,
     });
+    const { workingSet, settlements } = this;
+    const stateAt = (counter: number): ConsumerGroup | undefined =>
+      options.log.group.state.machine.groups.byCounter(group.name)?.(counter);
+    const records = options.workers;
+    this.workerLeases = new WorkerLeases({ records, leases, dispatcher, settlements, workingSet, stateAt });
   }
 
   start(): void {
@@ -203,15 +219,13 @@ export class Runner {
     this.update(group);
     if (!hasChanged) return;
     for (const member of [...this.dispatcher.members]) {
-      if (member.port.follows?.(group.settings) === true) continue;
-      this.leave(member, true);
-      member.port.ended(changedGroup(group.name));
+      if (member.port.follows?.(group.settings) !== true) this.dismiss(member);
     }
   }
 
   /** Resolves when the events with earlier failures are in memory. Rejects with NOT_READY if that takes too long. */
   async loadFailed(): Promise<void> {
-    if (await this.workingSet.loadFailed()) return;
+    if (!this.options.workers.isIncomplete && (await this.workingSet.loadFailed())) return;
     throw new FlotillaError(
       'NOT_READY',
       `consumer group "${this.options.group.name}" is still loading its jobs; nothing was done: try again`,
@@ -283,7 +297,44 @@ export class Runner {
   }
 
   join(port: ConsumerPort): ConsumerHandle {
-    const member = new ConsumerState(port, ++this.joins);
+    return this.admit(new ConsumerState(port, ++this.joins));
+  }
+
+  /** Joins a recorded worker. The ids are those of {@link WorkerLeases.claim}. */
+  rejoin(
+    port: ConsumerPort,
+    { id, leaseMs, secret }: RecordedWorker,
+    jobs: readonly (ClaimedJob | undefined)[],
+  ): { readonly handle: ConsumerHandle; readonly deliveryIds: number[] } {
+    const { group, term } = this.options;
+    const signer = { secret, generation: group.generation };
+    for (const earlier of this.dispatcher.members) if (earlier.worker?.id === id) this.dismiss(earlier);
+    const member = new ConsumerState(port, ++this.joins, {
+      id,
+      leaseMs,
+      claimFor: (open, delivery) => claimFor(signer, open, term, delivery),
+    });
+    const handle = this.admit(member);
+    let isConfirmed = false;
+    const settle: ConsumerHandle['settle'] = (settlement) => {
+      if (!isConfirmed && this.dispatcher.members.has(member)) this.workerLeases.confirm(member, id);
+      isConfirmed = true;
+      return handle.settle(settlement);
+    };
+    return { handle: { ...handle, settle }, deliveryIds: this.workerLeases.claim(member, id, jobs) };
+  }
+
+  /** Resolves when the outcomes that are being committed have succeeded or failed. */
+  drain(): Promise<void> {
+    return this.progress.drain().catch(ignoreFailure);
+  }
+
+  /** Call when the last awaited worker has returned. */
+  wake(): void {
+    this.workingSet.wake();
+  }
+
+  private admit(member: ConsumerState): ConsumerHandle {
     this.dispatcher.members.add(member);
     this.losses.joined();
     this.idleTimer?.cancel();
@@ -303,7 +354,7 @@ export class Runner {
         const open = this.leases.get(delivery);
         return open?.isErased === false && open.lease?.member === member ? open.event.id : undefined;
       },
-      leave: (isDismissed = false) => this.leave(member, isDismissed),
+      leave: (isDismissed = false) => void this.leave(member, isDismissed),
     };
   }
 
@@ -317,6 +368,8 @@ export class Runner {
     this.workingSet.update(group);
     this.space.update();
     if (settings === dispatcher.settings && isPaused === this.isPaused) return;
+    const isRenewedDifferently = workerLeaseMsOf(settings) !== workerLeaseMsOf(dispatcher.settings);
+    for (const member of dispatcher.members) if (member.worker && isRenewedDifferently) this.dismiss(member);
     dispatcher.settings = settings;
     this.isPaused = isPaused;
     this.limitRate(group);
@@ -384,10 +437,16 @@ export class Runner {
     this.settlements.scheduleExpiry();
   }
 
+  private dismiss(member: ConsumerState): void {
+    this.leave(member, true);
+    member.port.ended(changedGroup(this.options.group.name));
+  }
+
   private leave(member: ConsumerState, isDismissed: boolean): void {
     if (!this.dispatcher.members.delete(member)) return;
     member.credit = 0;
-    this.settlements.revoke(member, isDismissed);
+    if (member.worker === undefined) this.settlements.revoke(member, isDismissed);
+    else void this.progress.hurry();
     this.workingSet.wake();
     this.dispatchTask.schedule();
     this.scheduleIdleStop();

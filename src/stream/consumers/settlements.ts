@@ -105,6 +105,7 @@ export class Settlements {
     const acknowledging = this.acknowledge(member, settled, settlement, refusing);
     if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
     const place = await acknowledging;
+    if (member.worker !== undefined && extended.length > 0) await this.confirmRenewal();
     if (expired.length > 0) throw new ExpiredDeliveries(expired);
     return place;
   }
@@ -199,6 +200,14 @@ export class Settlements {
 
   stop(): void {
     this.expiry?.timer.cancel();
+  }
+
+  /** A deposed leader could otherwise renew a lease for longer than its successor waits. */
+  private async confirmRenewal(): Promise<void> {
+    const { raftGroup, signal } = this.options;
+    await raftGroup.confirmReadIndex();
+    if (signal.aborted || raftGroup.role !== 'leader')
+      throw new FlotillaError('NOT_LEADER', 'the leases were not renewed, because the leader changed; join again');
   }
 
   private extend(member: ConsumerState, events: readonly (OpenEvent | undefined)[], held: ReadonlySet<number>): void {
@@ -354,7 +363,15 @@ export class Settlements {
     const lost = ending.filter(({ state }) => state === 'leased');
     for (const member of new Set(lost.map((open) => leaseOf(open).member)))
       member.port.expired?.(lost.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open)));
-    this.lose(lost, 'timeout');
+    // A recorded worker keeps its leases when it disconnects.
+    const isOrphan = (open: OpenEvent): boolean => {
+      const { member } = leaseOf(open);
+      return member.worker !== undefined && !this.dispatcher.members.has(member);
+    };
+    const orphans = lost.filter(isOrphan);
+    const overdue = lost.filter((open) => !isOrphan(open));
+    this.lose(overdue, 'timeout');
+    this.lose(orphans, 'disconnect');
     // A lease does not end while its acknowledgement is being committed.
     this.renew(ending.filter(({ state }) => state === 'settling'));
   }

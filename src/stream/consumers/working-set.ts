@@ -23,7 +23,7 @@ import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
 export type SourceOptions = Pick<
   GroupReadAheadOptions,
-  'group' | 'log' | 'matcher' | 'clock' | 'activeVersion' | 'memory' | 'skips'
+  'group' | 'log' | 'matcher' | 'clock' | 'activeVersion' | 'memory' | 'skips' | 'workers'
 > & {
   /** Schedules a call of {@link WorkingSet.commitPosition} for all of the stream's consumer groups. */
   readonly onAhead: () => void;
@@ -60,7 +60,7 @@ export class WorkingSet {
   private readonly carried = new CarriedEvents();
   private readPass: ReadPass;
   /** The histories of events that were delivered before reading started, by event key. */
-  private histories: ReadonlyMap<number, DeliveryHistory> = new Map();
+  private histories = new Map<number, DeliveryHistory>();
   /**
    * The events that were erased since the last read finished. The next read may have started before their erasure, and
    * may still return them.
@@ -169,6 +169,21 @@ export class WorkingSet {
     for (const [copy, open] of this.parkedMeanwhile) this.parked(open, copy);
     this.parkedMeanwhile.clear();
     this.start();
+  }
+
+  /**
+   * Queues a job of an earlier runner, which the caller must lease at once. No event may have been read yet. Returns
+   * false if the delivery has ended since, or has failed more than `failures` times.
+   */
+  adopt(open: OpenEvent, failures: number): boolean {
+    const history = this.histories.get(open.key) ?? new DeliveryHistory();
+    if (this.carried.isSettled(open) || this.erased.has(open.key) || history.failures > failures) return false;
+    this.histories.set(open.key, history);
+    open.history = history;
+    this.carried.add(open);
+    this.lanes.hold(open);
+    open.moveTo('queued');
+    return true;
   }
 
   /**
@@ -296,7 +311,7 @@ export class WorkingSet {
     const readAhead = new GroupReadAhead({
       ...source,
       ...{ group, lanes, progress, dispatcher, signal: ending.signal },
-      carriedThrough: this.carried.lastKey,
+      carriedThrough: () => this.carried.lastKey,
       onRead: (events) => this.add(events),
       backoffs: this.backoffs,
       onLoaded: (open) => this.requeue(open),

@@ -65,3 +65,17 @@ test(
     assert.deepEqual(outcomes, ['DELIVERY_EXPIRED']);
   }),
 );
+
+test(
+  'on a node of 0.6.0, a worker with maxRunMs renews its leases with extend',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    cluster.node(1).program = [join(await releaseBuild('5289e1b'), 'cli/flotilla.cjs')];
+    await cluster.start();
+    const client = cluster.client();
+    await appendJobs(client, 1);
+    const group = client.group('g', { ackTimeoutMs: 2000 });
+    const stop = startWorker(group, () => sleep(5000), { maxRunMs: 60_000 });
+    await reaches(group, { acknowledged: 1, redelivered: 0 });
+    await stop();
+  }),
+);

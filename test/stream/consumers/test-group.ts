@@ -8,6 +8,7 @@ import {
   isIn,
   mergeRanges,
 } from '../../../src/machine/stream/index.js';
+import type { WorkerJoin } from '../../../src/stream/consumers/consumer.js';
 import { parkedCopies } from '../../../src/stream/consumers/parked.js';
 import type {
   ConsumerGroupStats,
@@ -84,7 +85,7 @@ export class TestGroup {
     return await this.run(action);
   }
 
-  async join(credit = 1000, kind?: ConsumerPort['kind']): Promise<TestConsumer> {
+  async join(credit = 1000, kind?: ConsumerPort['kind'], worker?: WorkerJoin): Promise<TestConsumer> {
     const inbox: Delivery[] = [];
     const port: ConsumerPort = {
       address: '',
@@ -93,7 +94,8 @@ export class TestGroup {
       follows: () => true,
       ended: () => undefined,
     };
-    const handle = await this.run(this.stream.consumers.join('a', port));
+    const joining = this.stream.consumers.join('a', port, worker);
+    const handle = await (worker ? this.finish(joining) : this.run(joining));
     handle.grant(credit);
     await this.cluster.settle();
     return { handle, inbox };

@@ -60,7 +60,7 @@ export class Jobs {
   }
 
   /** Waits until all due jobs of a consumer group are acknowledged. */
-  async drained(name: 'plain' | 'responding'): Promise<void> {
+  async drained(name: 'plain' | 'responding' | 'long'): Promise<void> {
     const group = this.context.clients[0].group(name);
     let state = '';
     const isDrained = async (): Promise<boolean> => {

@@ -31,6 +31,7 @@ import {
   type GroupSettings,
   groupKey,
   isWebhook,
+  type RecordedWorker,
   rateLimitOf,
   settledThrough,
   type WebhookGroup,
@@ -171,6 +172,8 @@ export class ConsumerGroups {
       this.groups.set(key, withExpiring(group, all));
     } else if (change.action === 'set' && change.plannedLoss !== undefined) {
       this.groups.set(key, { ...group, plannedLoss: change.plannedLoss });
+    } else if (change.action === 'set' && change.workers !== undefined) {
+      this.groups.set(key, withWorkers(group, change.workers));
     } else if (change.action === 'set') {
       const { ledger, known, isPaused } = change;
       const moved =
@@ -367,6 +370,14 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
   const next = withLedger(group, kept && group.cancelled ? withSettled(ledger, group.cancelled) : ledger);
   if (rewindTo === undefined) return next;
   return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
+}
+
+function withWorkers(
+  { workers: before = [], ...group }: StoredGroup,
+  { removed, added }: { readonly removed: readonly string[]; readonly added?: RecordedWorker },
+): StoredGroup {
+  const workers = before.filter(({ id }) => !removed.includes(id)).concat(added ?? []);
+  return workers.length === 0 ? group : { workers, ...group };
 }
 
 function afterPlannedLoss(stored: StoredGroup, firstCounter: number): StoredGroup {

@@ -3,7 +3,7 @@ import { decodeContent, encodeContent, unknownContent } from '../../content.js';
 import type { SharedCheckpoint } from '../projections/projections.js';
 import type { CounterRange } from './counter-ranges.js';
 import type { KnownDefinitions, LedgerSpan } from './filter-ledger.js';
-import type { FailedEvent, GroupSettings, PlannedLoss } from './group-state.js';
+import type { FailedEvent, GroupSettings, PlannedLoss, RecordedWorker } from './group-state.js';
 import type { NamespaceCursor } from './namespace-cursors.js';
 import type { RateUsage } from './rate-usage.js';
 import type { AttemptReport, Webhook } from './webhooks.js';
@@ -96,6 +96,8 @@ export type GroupChange =
       /** Adds to the state's field of this name, except for copies that are no longer being replayed. */
       readonly expiring?: readonly number[];
       readonly plannedLoss?: PlannedLoss;
+      /** Removes the records with these ids, and then adds one. All other fields are ignored. */
+      readonly workers?: { readonly removed: readonly string[]; readonly added?: RecordedWorker };
       /** See {@link ERROR_ERASURE_MARK}. */
       readonly erasesErrors?: true;
     }

@@ -45,6 +45,17 @@ export interface PlannedLoss extends ParkedLoss {
   readonly firstKept: number;
 }
 
+/** A worker whose leases outlast its connection and its leader. Requires cluster version 8. */
+export interface RecordedWorker {
+  /** The id that the worker chose, qualified by its account. */
+  readonly id: string;
+  readonly leaseMs: number;
+  /** Signs the claims of its deliveries. */
+  readonly secret: string;
+  /** The stream's incarnation. A restored stream ignores the workers of its source. */
+  readonly incarnation: string;
+}
+
 /** The replicated state of a consumer group. */
 export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly name: string;
@@ -97,6 +108,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
    * delivered. Requires cluster version 8.
    */
   readonly cancelled?: readonly CounterRange[];
+  readonly workers?: readonly RecordedWorker[];
 }
 
 /** A consumer group whose events the stream's leader sends to a URL. */

@@ -340,6 +340,18 @@ export interface JoinGroup {
   tracksLeases: boolean;
   followsChanges: boolean;
   consumerName: string;
+  worker: JoinWorker | undefined;
+}
+
+export interface JoinWorker {
+  id: string;
+  claims: string[];
+}
+
+export interface WorkerJoined {
+  leaseMs: number;
+  deliveryIds: number[];
+  cancelled: number[];
 }
 
 export interface Settlement {
@@ -388,6 +400,7 @@ export interface ConsumeResponse {
   full: boolean;
   skipped: number;
   blockedReason: string;
+  worker: WorkerJoined | undefined;
 }
 
 export interface ExpiredDeliveries {
@@ -409,6 +422,7 @@ export interface Delivery {
   deliveryId: number;
   attempt: number;
   event: Event | undefined;
+  claim: string;
 }
 
 export interface Settled {
@@ -3719,6 +3733,7 @@ function createBaseJoinGroup(): JoinGroup {
     tracksLeases: false,
     followsChanges: false,
     consumerName: "",
+    worker: undefined,
   };
 }
 
@@ -3747,6 +3762,9 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.consumerName !== "") {
       writer.uint32(66).string(message.consumerName);
+    }
+    if (message.worker !== undefined) {
+      JoinWorker.encode(message.worker, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -3827,6 +3845,167 @@ export const JoinGroup: MessageFns<JoinGroup> = {
 
             message.consumerName = reader.string();
             continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.worker = JoinWorker.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseJoinWorker(): JoinWorker {
+  return { id: "", claims: [] };
+}
+
+export const JoinWorker: MessageFns<JoinWorker> = {
+  encode(message: JoinWorker, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    for (const v of message.claims) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JoinWorker {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJoinWorker();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.claims.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWorkerJoined(): WorkerJoined {
+  return { leaseMs: 0, deliveryIds: [], cancelled: [] };
+}
+
+export const WorkerJoined: MessageFns<WorkerJoined> = {
+  encode(message: WorkerJoined, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.leaseMs !== 0) {
+      writer.uint32(8).int64(message.leaseMs);
+    }
+    if (message.deliveryIds.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.deliveryIds) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.cancelled.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.cancelled) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WorkerJoined {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWorkerJoined();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.leaseMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.deliveryIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.deliveryIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.cancelled.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.cancelled.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4156,6 +4335,7 @@ function createBaseConsumeResponse(): ConsumeResponse {
     full: false,
     skipped: 0,
     blockedReason: "",
+    worker: undefined,
   };
 }
 
@@ -4204,6 +4384,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
     }
     if (message.blockedReason !== "") {
       writer.uint32(114).string(message.blockedReason);
+    }
+    if (message.worker !== undefined) {
+      WorkerJoined.encode(message.worker, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -4331,6 +4514,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.blockedReason = reader.string();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.worker = WorkerJoined.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -4546,7 +4737,7 @@ export const DeliveryList: MessageFns<DeliveryList> = {
 };
 
 function createBaseDelivery(): Delivery {
-  return { deliveryId: 0, attempt: 0, event: undefined };
+  return { deliveryId: 0, attempt: 0, event: undefined, claim: "" };
 }
 
 export const Delivery: MessageFns<Delivery> = {
@@ -4559,6 +4750,9 @@ export const Delivery: MessageFns<Delivery> = {
     }
     if (message.event !== undefined) {
       Event.encode(message.event, writer.uint32(26).fork()).join();
+    }
+    if (message.claim !== "") {
+      writer.uint32(34).string(message.claim);
     }
     return writer;
   },
@@ -4598,6 +4792,14 @@ export const Delivery: MessageFns<Delivery> = {
             }
 
             message.event = Event.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.claim = reader.string();
             continue;
           }
         }

@@ -1,0 +1,69 @@
+import { ignoreFailure } from '../../base/index.js';
+import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { ScannedLog } from '../lookup/log-scan.js';
+import { type ClaimedJob, isUnfinished, parseClaim, readClaimed } from './claims.js';
+import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './consumer.js';
+import type { LocalGroup } from './local-group.js';
+import { changedGroup, type Runner } from './runner.js';
+import type { SingleJobs } from './single-jobs.js';
+import { workerLeaseMsOf } from './worker-records.js';
+
+export interface JoinedGroup {
+  readonly state: ConsumerGroup;
+  readonly local: LocalGroup;
+  readonly log: ScannedLog;
+  readonly single: SingleJobs;
+  /** Starts a runner if necessary. */
+  readonly runner: () => Promise<Runner>;
+}
+
+/** Records a worker, and joins it with the jobs that it claims. */
+export async function joinWorker(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoin): Promise<ConsumerHandle> {
+  const { state, local, log } = group;
+  const { id, claims } = worker;
+  const leave = (): Promise<void> => local.workers.leave(id);
+  try {
+    const record = await local.workers.enter(id, workerLeaseMsOf(state.settings), claims.length > 0);
+    const signer = { secret: record.secret, generation: state.generation };
+    // An answer of the last session may still fail, which leaves its job with the worker.
+    if (claims.length > 0) await local.runner?.drain();
+    const jobs: (ClaimedJob | undefined)[] = [];
+    for (const claim of claims.map((text) => parseClaim(signer, text)))
+      jobs.push(claim && (await readClaimed(log, state, claim)));
+    const cancelled = await findCancelled(group, jobs);
+    let runner = await group.runner();
+    while (runner.isSuspended) runner = await group.runner();
+    const { generation } = log.group.state.machine.groups.get(state.name) ?? {};
+    if (generation !== state.generation || !local.workers.has(record) || runner !== local.runner)
+      throw changedGroup(state.name);
+    const { handle, deliveryIds } = runner.rejoin(port, record, jobs);
+    let left: Promise<void> | undefined;
+    return {
+      ...handle,
+      worker: { leaseMs: record.leaseMs, deliveryIds, cancelled },
+      leave: () => {
+        void handle.leave();
+        left ??= leave();
+        return left;
+      },
+    };
+  } catch (error) {
+    void leave();
+    throw error;
+  }
+}
+
+/** The worker missed the notices of these cancellations. Without them, it only reports an interruption instead. */
+async function findCancelled(
+  { state: { name }, log, single }: JoinedGroup,
+  jobs: readonly (ClaimedJob | undefined)[],
+): Promise<number[]> {
+  const cancelled: number[] = [];
+  for (const [position, job] of jobs.entries()) {
+    const state = job && log.group.state.machine.groups.byCounter(name)?.(job.key);
+    if (job?.open === undefined || state === undefined || isUnfinished(state, job.open)) continue;
+    const found = await single.get(name, job.id, () => true).catch(ignoreFailure);
+    if (found?.state === 'cancelled') cancelled.push(position);
+  }
+  return cancelled;
+}
