@@ -51,7 +51,7 @@ export interface ChannelSecurity {
   readonly jobClock?: JobClock;
 }
 
-/** @internal A monotonic clock. */
+/** A monotonic clock. */
 export interface JobClock {
   nowMs(): number;
   after(delayMs: number, run: () => void): { cancel(): void };

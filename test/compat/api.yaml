@@ -393,6 +393,7 @@ exports:
         running: Gauge,
         tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
       }
+    unansweredNames: Gauge
   flotilla type NewBatch: $NewBatch
   flotilla type OpenOptions: $OpenOptions
   flotilla type OptionName:
@@ -844,7 +845,8 @@ exports:
                 pending: Gauge,
                 running: Gauge,
                 tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
-              }
+              },
+            unansweredNames: Gauge
           }
       }
   flotilla value dumpStopped:
@@ -1330,7 +1332,8 @@ exports:
                 pending: Gauge,
                 running: Gauge,
                 tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
-              }
+              },
+            unansweredNames: Gauge
           },
         arg3?: $TestOptions,
         returns: { Promise<0>: $RunningNode }
@@ -3844,6 +3847,7 @@ types:
     onDrop?: { (): { returns: void } }
   $LoopOptions:
     consumerName?: string
+    maxRunMs?: number
     prefetch?: number
     signal?: AbortSignal
     stopTimeoutMs?: number
@@ -4957,6 +4961,7 @@ types:
   $RunOptions:
     concurrency?: number
     consumerName?: string
+    maxRunMs?: number
     onFailure?: { (): { arg0: unknown, arg1: { (of): $Delivery, <0>: generic, <1>: generic }, returns: void } }
     signal?: AbortSignal
     stopTimeoutMs?: number
