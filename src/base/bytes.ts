@@ -118,8 +118,14 @@ export class ByteSink {
     else for (let at = start; at < end; ) buffer[to++] = source[at++] ?? 0;
   }
 
-  /** Adds bytes, which the caller must fill in {@link memory}, and returns their offset. */
-  extend(length: number): number {
+  /** Like {@link append}, but needs no view of a long range. */
+  copy(source: Buffer, start: number, end: number): void {
+    const to = this.extend(end - start);
+    source.copy(this.buffer, to, start, end);
+  }
+
+  /** Adds bytes that the caller must fill in, and returns their offset. */
+  private extend(length: number): number {
     const start = this.end;
     if (start + length > this.buffer.length) this.grow(start + length);
     this.end += length;

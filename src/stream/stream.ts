@@ -28,15 +28,7 @@ import {
 } from '../machine/stream/index.js';
 import { FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
-import {
-  batchesOf,
-  type EventRow,
-  type EventRows,
-  joinRows,
-  openingStoredBatch,
-  type PackedBody,
-  packBody,
-} from '../wire/index.js';
+import { batchesOf, type EventRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';
@@ -371,10 +363,8 @@ export class Stream {
     const linkIndex = this.index.links.lastIndex;
     const terms = { from: index + 1, to: through, firstCounter, afterCounter: after, maxBytes, linkIndex };
     // The index drops removed records silently, so discard the result if retention advanced during the load.
-    const join = (rows: EventRow[] | undefined): EventRows | undefined =>
-      rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
     return this.index.queryAvailable(Math.max(through, linkIndex), (view) =>
-      andThen(loadRows(view, query, terms), join),
+      andThen(loadRows(view, query, terms), (rows) => (this.first.firstCounter > firstCounter ? undefined : rows)),
     );
   }
 

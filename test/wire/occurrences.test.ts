@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
+import { actorId, ByteSink, counter } from '../../src/base/index.js';
 import { type Event, givenOccurrenceOf, hasOccurrences } from '../../src/event/index.js';
-import { rowsOf } from '../../src/wire/batch/event-rows.js';
 import * as wire from '../../src/wire/index.js';
 
 const ID = { counter: counter(1), actor: actorId(1) };
@@ -25,7 +24,9 @@ test('every encoding keeps occurrence times, with or without tags, schedules and
       assert.deepEqual(wire.withoutOccurrences(packed), without({ occurredAt: undefined }));
       assert.deepEqual(wire.withoutTags(packed), without({ occurredAt: undefined, tags: undefined }));
     }
-    assert.deepEqual(timesOf(wire.eventsInRows(rowsOf(events).bytes)), TIMES);
+    const rows = new ByteSink();
+    for (const event of events) wire.writeRow(rows, event);
+    assert.deepEqual(timesOf(wire.eventsInRows(rows.bytes)), TIMES);
     assert.deepEqual(timesOf(events.map(wire.eventToProto).map(wire.eventFromProto)), TIMES);
     const lines = events.map((event) => JSON.stringify(wire.eventToJson(event)));
     assert.deepEqual(timesOf(lines.map((line) => wire.newEventFromJson(line, 'line'))), TIMES);

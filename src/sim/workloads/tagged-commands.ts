@@ -72,7 +72,8 @@ export class TaggedCommands {
     const rows = await stream.load(compileQuery({ anyOf }), { through });
     if (rows === undefined) return undefined;
     this.cluster.stats.taggedEventsLoaded += rows.count;
-    const given = eventsInRows(rows.bytes).map(textOf).join(', ');
+    const events = eventsInRows(rows.bytes);
+    const given = events.map(textOf).join(', ');
     this.cluster.defer(() => {
       const expected = this.eventsThrough(through)
         .filter((event) => event.id.counter >= firstCounter && isSelectedBy({ anyOf }, event))
@@ -85,7 +86,7 @@ export class TaggedCommands {
           `expected [${expected}]`,
       );
     });
-    return rows.lastId;
+    return events.at(-1)?.id;
   }
 
   private async append(stream: Stream, anyOf: QueryItem[], after: EventId | undefined): Promise<void> {

@@ -46,8 +46,6 @@ const joined = new ByteSink();
 export interface EventRows {
   readonly bytes: Uint8Array;
   readonly count: number;
-  /** Undefined if there are no events. */
-  readonly lastId: EventId | undefined;
 }
 
 /** One encoded event: the range of `bytes` from `start` to `end`. */
@@ -177,18 +175,6 @@ function writeText(sink: ByteSink, text: string): void {
   if (!sink.shortAscii(text)) sink.prefixed(Buffer.from(text));
 }
 
-/** Encodes events that are in ascending order. */
-export function rowsOf(events: readonly Event[]): EventRows {
-  const sink = new ByteSink();
-  let namespace: string | undefined;
-  for (const event of events) {
-    if (event.namespace !== namespace) writeRowNamespace(sink, event.namespace);
-    ({ namespace } = event);
-    writeRow(sink, event);
-  }
-  return { bytes: sink.bytes, count: events.length, lastId: events.at(-1)?.id };
-}
-
 /** Concatenates rows. `namespace` is the one that the reader assumes at the start, if any. */
 export function joinRows(rows: readonly EventRow[], namespace?: string): EventRows {
   let size = 0;
@@ -199,16 +185,9 @@ export function joinRows(rows: readonly EventRow[], namespace?: string): EventRo
   for (const row of rows) {
     if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
     current = row.namespace;
-    const at = sink.extend(row.end - row.start);
-    // Unlike `set`, this needs no view of the row.
-    row.bytes.copy(sink.memory, at, row.start, row.end);
+    sink.copy(row.bytes, row.start, row.end);
   }
-  const last = rows.at(-1);
-  return {
-    bytes: Buffer.from(sink.bytes),
-    count: rows.length,
-    lastId: last && { counter: last.counter, actor: last.actor },
-  };
+  return { bytes: Buffer.from(sink.bytes), count: rows.length };
 }
 
 /** Finds the rows in a range of verified bytes without decoding them. `initial` is the namespace at the start. */

@@ -11,7 +11,7 @@ import { BlockBuilder } from '../../../src/stream/event-index/tree/block.js';
 import { FileWriter } from '../../../src/stream/event-index/tree/file-writer.js';
 import { rowsIn } from '../../../src/stream/event-index/tree/point-lookup.js';
 import type { Stream } from '../../../src/stream/index.js';
-import { eventOfRow, eventToJson, packBody } from '../../../src/wire/index.js';
+import { eventOfRow, eventsInRows, eventToJson, packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
@@ -99,7 +99,7 @@ testFormats('a purge that crashes at any step finishes when it is repeated', asy
     const rows = await cluster
       .stream(1)
       .load(compileQuery({ subtrees: ['/accounts/150'] }), { through: cluster.stream(1).group.commitIndex });
-    assert.equal(rows?.lastId?.counter, ERASED + 1);
+    assert.equal(rows && eventsInRows(rows.bytes).at(-1)?.id.counter, ERASED + 1);
   }
 });
 

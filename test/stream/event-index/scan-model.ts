@@ -145,7 +145,7 @@ async function compareLoads(stream: Stream, all: Event[], draws: RandomInputs) {
     if (rows === undefined) continue;
     const expected = all.filter(({ id }) => id.counter > afterCounter).filter(referenceFilter(terms));
     assert.deepEqual(eventsInRows(rows.bytes).map(eventToJson), expected.map(eventToJson), JSON.stringify(terms));
-    assert.deepEqual([rows.count, rows.lastId], [expected.length, expected.at(-1)?.id]);
+    assert.equal(rows.count, expected.length);
     loads.answered += Math.sign(rows.count);
   }
 }

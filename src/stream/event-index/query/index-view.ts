@@ -29,10 +29,11 @@ export interface IndexedEvent {
  * them later. This class hides both, so no method may return the tree, its parts or their cursors.
  */
 export class IndexView {
+  /** The erased events that are not purged yet. */
+  readonly hidden: CounterSet | undefined;
   private readonly tree: IndexTree;
   private readonly version: number;
   private readonly begin: LogTail;
-  private readonly hidden: CounterSet | undefined;
   private readonly erasedThrough: number;
 
   constructor(tree: IndexTree, begin: LogTail, redaction: Redaction | undefined) {

@@ -1,8 +1,9 @@
 import { andThen, everyInTurn } from '../../../async/index.js';
-import { ANY_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
-import { type EventRow, eventOfRow } from '../../../wire/index.js';
+import { ByteSink } from '../../../base/index.js';
+import { ANY_NAMESPACE, ERASED_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
+import { type EventRow, type EventRows, eventOfRow, joinRows, writeRowNamespace } from '../../../wire/index.js';
 import { UNSLICED } from '../../base/ports.js';
-import { isLinkKey, KEY_KINDS } from '../keys/keys.js';
+import { isLinkKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';
 import type { Found } from '../tree/point-lookup.js';
 import type { CopyTerms } from './copy-collector.js';
@@ -14,6 +15,10 @@ const POSTINGS_MAX = 1024;
 const KEYS_MAX = 64;
 const ITEMS_MAX = 16;
 const IDS_MAX = 64;
+
+/** Limits the buffer that all loads share. */
+const WHOLE_BYTES_MAX = 256 * 1024;
+const joined = new ByteSink();
 
 export interface LoadTerms extends Span {
   /** The first retained event. */
@@ -28,9 +33,9 @@ export interface LoadTerms extends Span {
  * Returns the index's copies of all matching events in a span, in ascending order. Returns undefined if the copies are
  * too many or too large, if some events are only in the log, or if finding them would take long.
  */
-export function loadRows(view: IndexView, query: Query, terms: LoadTerms): Found<EventRow[]> {
+export function loadRows(view: IndexView, query: Query, terms: LoadTerms): Found<EventRows> {
   const { from, to, afterCounter, maxBytes, linkIndex } = terms;
-  if (from > to) return [];
+  if (from > to) return joinRows([]);
   const plan = planOf(query);
   if (Math.max(to, linkIndex) > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
@@ -38,18 +43,43 @@ export function loadRows(view: IndexView, query: Query, terms: LoadTerms): Found
   const backwards = afterCounter >= terms.firstCounter;
   const search = { plan, backwards, afterCounter, slices: UNSLICED, withLinks: linkIndex > 0 };
   return andThen(view.postings(search, terms, limits), (window) => {
-    if (window?.span.from !== from || window.span.to !== to || idCountOf(window.postings) > IDS_MAX) return undefined;
-    const copies = view.copies({ namespaces: query.namespaces, afterCounter, maxBytes, accepts: rowTestOf(query) });
+    if (window?.span.from !== from || window.span.to !== to) return undefined;
     const postings = backwards ? window.postings.reverse() : window.postings;
-    const adding = everyInTurn(postings, copies.add);
-    return andThen(adding, (isCopied) => (isCopied ? inOrder(copies.rows) : undefined));
+    const whole = query.items === undefined && view.hidden === undefined ? joinWhole(postings, terms) : undefined;
+    return whole ?? joinMatches(view, postings, query, terms);
   });
 }
 
-function idCountOf(postings: readonly Posting[]): number {
-  let ids = 0;
-  for (const { form, count } of postings) if (form === FORMS.ids) ids += count;
-  return ids;
+/**
+ * Joins postings without looking at their rows. Returns undefined unless they are in order and under the keys of
+ * their namespaces, as those of most aggregates are.
+ */
+function joinWhole(postings: readonly Posting[], { afterCounter, maxBytes }: LoadTerms): EventRows | undefined {
+  let previous: Posting | undefined;
+  let freeBytes = Math.min(maxBytes, WHOLE_BYTES_MAX);
+  let count = 0;
+  joined.clear();
+  for (const posting of postings) {
+    const { key, form, first, bytes, start, end } = posting;
+    freeBytes -= end - start + posting.count * key.length;
+    if (form !== FORMS.rows || first <= (previous?.last ?? afterCounter) || freeBytes < 0) return undefined;
+    if (key !== previous?.key) {
+      if (!isNamespaceKey(key) || key === ERASED_NAMESPACE) return undefined;
+      writeRowNamespace(joined, textOf(key));
+    }
+    joined.copy(bytes, start, end);
+    count += posting.count;
+    previous = posting;
+  }
+  return { bytes: Buffer.from(joined.bytes), count };
+}
+
+function joinMatches(view: IndexView, postings: readonly Posting[], query: Query, terms: LoadTerms): Found<EventRows> {
+  if (postings.reduce((ids, { form, count }) => ids + (form === FORMS.ids ? count : 0), 0) > IDS_MAX) return undefined;
+  const { afterCounter, maxBytes } = terms;
+  const copies = view.copies({ namespaces: query.namespaces, afterCounter, maxBytes, accepts: rowTestOf(query) });
+  const adding = everyInTurn(postings, copies.add);
+  return andThen(adding, (isCopied) => (isCopied ? joinRows(inOrder(copies.rows)) : undefined));
 }
 
 /** Returns a test for the rows found under a query's keys. It decodes a row only if its key does not prove a match. */
@@ -70,17 +100,8 @@ function rowTestOf(query: Query): CopyTerms['accepts'] {
  * longest copy of an event is its newest.
  */
 export function inOrder(rows: EventRow[]): EventRow[] {
-  if (isAscending(rows)) return rows;
-  return rows
-    .sort((left, right) => left.counter - right.counter || right.end - right.start - (left.end - left.start))
-    .filter(({ counter }, at) => counter !== rows[at - 1]?.counter);
-}
-
-function isAscending(rows: readonly EventRow[]): boolean {
-  let last = 0;
-  for (const { counter } of rows) {
-    if (counter <= last) return false;
-    last = counter;
-  }
-  return true;
+  const isNew = (row: EventRow, at: number): boolean => at === 0 || row.counter > (rows[at - 1]?.counter ?? 0);
+  if (rows.every(isNew)) return rows;
+  rows.sort((left, right) => left.counter - right.counter || right.end - right.start - (left.end - left.start));
+  return rows.filter(isNew);
 }
