@@ -1,5 +1,6 @@
 import { isAscii } from 'node:buffer';
-import { type EventId, type Event as PlainEvent, sizeOf, withTags } from '../../event/index.js';
+import { type EventId, type Event as PlainEvent, sizeOf } from '../../event/index.js';
+import { AttributeReader, type Attributes, eventWith } from '../../wire/index.js';
 import { Event, type EventSource, plainEvent } from '../read/event.js';
 
 /** The approximate memory that an event uses besides the bytes of its strings and data. */
@@ -25,16 +26,17 @@ export function memoryOf(events: readonly Event[]): number {
 }
 
 /** Holds ASCII data as a string, which is smaller than a buffer and can be parsed without decoding. */
-class CompactEvent implements EventSource {
+class CompactEvent extends AttributeReader implements EventSource {
   readonly memoryBytes: number;
+  readonly parentId: PlainEvent['parentId'];
+  readonly type: PlainEvent['type'];
+  readonly contentType: PlainEvent['contentType'];
+  readonly tags: PlainEvent['tags'];
   private readonly namespace: string;
   private readonly text: string;
-  private readonly parentId: PlainEvent['parentId'];
-  private readonly type: PlainEvent['type'];
-  private readonly contentType: PlainEvent['contentType'];
-  private readonly tags: PlainEvent['tags'];
 
   constructor(event: PlainEvent) {
+    super();
     const { data, parentId, tags } = event;
     const { compact, parent, tag } = OVERHEAD_BYTES;
     this.memoryBytes = compact + (parentId ? parent : 0) + tag * (tags?.length ?? 0) + sizeOf(event);
@@ -58,37 +60,11 @@ class CompactEvent implements EventSource {
     return Buffer.from(this.text, 'latin1');
   }
 
-  parentOf(): PlainEvent['parentId'] {
-    return this.parentId;
-  }
-
-  typeOf(): PlainEvent['type'] {
-    return this.type;
-  }
-
-  contentTypeOf(): PlainEvent['contentType'] {
-    return this.contentType;
-  }
-
-  metadataOf(): undefined {
-    return undefined;
-  }
-
-  tagsOf(): PlainEvent['tags'] {
-    return this.tags;
-  }
-
-  occurredAtOf(): undefined {
-    return undefined;
-  }
-
-  deliverAtOf(): undefined {
-    return undefined;
-  }
-
   eventAt(_: number, id: EventId, timestampMs: number): PlainEvent {
-    const { parentId, namespace, type, contentType, tags } = this;
-    const data = this.dataOf();
-    return withTags({ id, parentId, namespace, timestampMs, data, type, contentType, metadata: undefined }, tags);
+    return eventWith(id, timestampMs, this.namespace, this, this.dataOf());
+  }
+
+  protected attributesAt(): Attributes {
+    return this;
   }
 }

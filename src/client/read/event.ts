@@ -11,6 +11,7 @@ import {
   readBatch,
 } from '../../event/index.js';
 import {
+  AttributeReader,
   decodePayload,
   type EventJson,
   eventToJson,
@@ -205,10 +206,11 @@ export function nonDurableEvent(event: PlainNonDurableEvent): Event {
   return new Event(new SingleEvent(event), 0, 0, 0, event.timestampMs);
 }
 
-class SingleEvent implements EventSource {
+class SingleEvent extends AttributeReader implements EventSource {
   private readonly event: PlainNonDurableEvent;
 
   constructor(event: PlainNonDurableEvent) {
+    super();
     this.event = event;
   }
 
@@ -220,32 +222,8 @@ class SingleEvent implements EventSource {
     return this.event.data;
   }
 
-  parentOf(): PlainEvent['parentId'] {
-    return this.event.parentId;
-  }
-
-  typeOf(): PlainEvent['type'] {
-    return this.event.type;
-  }
-
-  contentTypeOf(): PlainEvent['contentType'] {
-    return this.event.contentType;
-  }
-
-  metadataOf(): PlainEvent['metadata'] {
-    return this.event.metadata;
-  }
-
-  tagsOf(): PlainEvent['tags'] {
-    return this.event.tags;
-  }
-
-  occurredAtOf(): number | undefined {
-    return this.event.occurredAt;
-  }
-
-  deliverAtOf(): PlainEvent['deliverAt'] {
-    return this.event.deliverAt;
+  protected attributesAt(): PlainNonDurableEvent {
+    return this.event;
   }
 
   eventAt(_: number, id: EventId): PlainEvent {
@@ -277,11 +255,7 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
 
 /** Throws DATA_LOSS if the rows are malformed. */
 export function eventsOfRows(bytes: Uint8Array): Event[] {
-  const reader = new RowReader(bytes);
-  // `map` returns another kind of array once it is optimized, which would deoptimize all code that uses the result.
-  const events: Event[] = [];
-  for (const row of reader.rows) events.push(new Event(reader, events.length, row.counter, row.actor, row.timestampMs));
-  return events;
+  return RowReader.map(bytes, (reader, position, at, actor, timeMs) => new Event(reader, position, at, actor, timeMs));
 }
 
 /** Decodes packs, in which a node has combined events from several batches. */

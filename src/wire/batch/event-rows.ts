@@ -244,19 +244,21 @@ export function eventOfRow({ counter, actor, namespace, bytes, start }: EventRow
   source.skipVarint();
   source.skipVarint();
   const timestampMs = source.varint();
-  const { parentId, type, contentType, metadata, deliverAt, tags, occurredAt } = readAttributes(bytes, source);
-  const id = { counter, actor };
-  const data = source.prefixed();
-  const event: Event = withTags({ id, parentId, namespace, timestampMs, data, type, contentType, metadata }, tags);
+  return eventWith({ counter, actor }, timestampMs, namespace, readAttributes(bytes, source), source.prefixed());
+}
+
+export type Attributes = Partial<Omit<Event, 'id' | 'timestampMs' | 'namespace' | 'data'>>;
+
+export function eventWith(id: EventId, timestampMs: number, name: string, of: Attributes, data: Uint8Array): Event {
+  const { parentId, type, contentType, metadata, deliverAt, tags, occurredAt } = of;
+  const fields = { id, parentId, namespace: name, timestampMs, data, type, contentType, metadata };
+  const event: Event = withTags(fields, tags);
   withOccurrence(event, occurredAt);
   return deliverAt === undefined ? event : Object.assign(event, { deliverAt });
 }
 
-type Attribute = 'parentId' | 'type' | 'contentType' | 'metadata' | 'deliverAt' | 'tags' | 'occurredAt';
-export type RowAttributes = { readonly [Name in Attribute]: Event[Name] };
-
 /** Reads the attributes of a row, starting at their length. */
-export function readAttributes(bytes: Buffer, source: ByteSource): RowAttributes {
+export function readAttributes(bytes: Buffer, source: ByteSource): Attributes {
   const length = source.varint();
   const end = source.position + length;
   const flags = length === 0 ? 0 : source.varint();
