@@ -1,5 +1,7 @@
 import { AssertionFailure, assert } from './assert.js';
 
+type Copyable = Uint8Array & { copy?(target: Uint8Array, to: number, start: number, end: number): unknown };
+
 /** Returns a DataView over exactly these bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -110,18 +112,13 @@ export class ByteSink {
     for (let at = 0; at < source.end; at++) buffer[start + at] = source.buffer[at] ?? 0;
   }
 
-  append(source: Uint8Array, start: number, end: number): void {
+  append(source: Copyable, start: number, end: number): void {
     let to = this.extend(end - start);
     const { buffer } = this;
-    // Creating a view costs more than copying a few bytes.
-    if (end - start > 64) buffer.set(source.subarray(start, end), to);
-    else for (let at = start; at < end; ) buffer[to++] = source[at++] ?? 0;
-  }
-
-  /** Like {@link append}, but needs no view of a long range. */
-  copy(source: Buffer, start: number, end: number): void {
-    const to = this.extend(end - start);
-    source.copy(this.buffer, to, start, end);
+    // Creating a view costs more than copying a few bytes, and a Node.js buffer needs none.
+    if (end - start <= 64) for (let at = start; at < end; ) buffer[to++] = source[at++] ?? 0;
+    else if (source.copy === undefined) buffer.set(source.subarray(start, end), to);
+    else source.copy(buffer, to, start, end);
   }
 
   /** Adds bytes that the caller must fill in, and returns their offset. */

@@ -185,7 +185,7 @@ export function joinRows(rows: readonly EventRow[], namespace?: string): EventRo
   for (const row of rows) {
     if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
     current = row.namespace;
-    sink.copy(row.bytes, row.start, row.end);
+    sink.append(row.bytes, row.start, row.end);
   }
   return { bytes: Buffer.from(sink.bytes), count: rows.length };
 }

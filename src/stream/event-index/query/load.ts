@@ -67,7 +67,7 @@ function joinWhole(postings: readonly Posting[], { afterCounter, maxBytes }: Loa
       if (!isNamespaceKey(key) || key === ERASED_NAMESPACE) return undefined;
       writeRowNamespace(joined, textOf(key));
     }
-    joined.copy(bytes, start, end);
+    joined.append(bytes, start, end);
     count += posting.count;
     previous = posting;
   }
