@@ -133,9 +133,7 @@ export class RaftCore {
     const { role, log } = this.server;
     const found: ActorId[] = [];
     if (role.name !== 'leader') return found;
-    const { lastIndex } = log;
-    for (const [actor, { state, nextIndex }] of role.progress)
-      if (state !== 'replicate' || nextIndex <= lastIndex) found.push(actor);
+    for (const actor of role.progress.keys()) if (role.progress.get(actor)?.lacks(log.lastIndex)) found.push(actor);
     return found;
   }
 

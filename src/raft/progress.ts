@@ -142,6 +142,11 @@ export class Progress {
     return this.linkOpen && this.state !== 'snapshot' && this.nextIndex <= beginIndex;
   }
 
+  /** False if all entries up to `lastIndex` have been sent, and the follower is known to accept them. */
+  lacks(lastIndex: LogIndex): boolean {
+    return this.state !== 'replicate' || this.nextIndex <= lastIndex;
+  }
+
   /** Pauses appends until the follower has all entries up to `index`. */
   snapshotStarted(index: LogIndex, nowMs: number): void {
     this.probeFrom(this.nextIndex);

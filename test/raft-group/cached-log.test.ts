@@ -47,7 +47,7 @@ test('indexOfTime matches a linear search for any mix of cached and stored recor
         await storage.persist([{ group: GROUP, records: durable }]);
         log.evict(logIndex(durable.length));
         const begin = durable[Math.min(cut, durable.length) - 1];
-        if (begin !== undefined) log.beginAfter({ ...begin, nextCounter: begin.firstCounter });
+        if (begin !== undefined) log.begin = { ...begin, nextCounter: begin.firstCounter };
         for (let time = 0; time <= 21; time++) {
           let latest = 0;
           const expected = records.find(({ index, kind }, position) => {

@@ -100,10 +100,10 @@ export class RecentEvents {
   *findViolation(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
     // Copy the list, because parts can be added and dropped between steps.
     const parts = this.parts.slice(this.parts.findLastIndex(({ lastIndex }) => lastIndex <= after) + 1).reverse();
-    if (parts.length === 0) return undefined;
     let newest: NewestEvent | undefined;
     const meter = { steps: 0 };
     for (const condition of conditions) {
+      if ((parts[0]?.lastCounter ?? 0) <= condition.afterCounter) continue;
       for (const item of condition.items ?? [ANY_EVENT]) {
         const search = new ItemSearch(condition, item, after, meter);
         for (const part of parts) {

@@ -13,28 +13,20 @@ import { type CacheBudget, RecordCache } from './record-cache.js';
 
 /** A Raft group's view of its log: a cached tail, which may be ahead of the disk, on top of the stored records. */
 export class CachedLog {
+  /** The position just before the first retained record. Compaction advances it. */
+  begin: LogTail;
+  tail: LogTail;
   private readonly stored: GroupLog;
   private readonly cache: RecordCache;
   private readonly observer: GroupObserver;
-  private start: LogTail;
-  private end: LogTail;
   private isClosed = false;
 
   constructor(stored: GroupLog, budget: CacheBudget, observer: GroupObserver) {
     this.stored = stored;
     this.observer = observer;
-    this.start = stored.recovered.begin;
-    this.end = stored.recovered.tail;
-    this.cache = new RecordCache(budget, logIndex(this.end.index + 1));
-  }
-
-  /** The position just before the first retained record. */
-  get begin(): LogTail {
-    return this.start;
-  }
-
-  get tail(): LogTail {
-    return this.end;
+    this.begin = stored.recovered.begin;
+    this.tail = stored.recovered.tail;
+    this.cache = new RecordCache(budget, logIndex(this.tail.index + 1));
   }
 
   /** Frees the cache. Later reads fail. */
@@ -50,7 +42,7 @@ export class CachedLog {
 
   /** Builds the next record and appends it. */
   seal(record: UnsealedRecord, fill?: (payload: Buffer, tail: LogTail) => void): LogRecord {
-    const tail = this.end;
+    const { tail } = this;
     const sealed = sealRecord(tail, record, fill === undefined ? undefined : (payload) => fill(payload, tail));
     this.append(sealed);
     return sealed;
@@ -59,8 +51,8 @@ export class CachedLog {
   /** Appends a leader's records, truncating any existing records at those indexes. */
   replaceFrom(records: readonly LogRecord[]): void {
     for (const record of withOwnMemory(records)) {
-      if (record.index <= this.end.index) this.truncateBefore(record);
-      if (!follows(this.end, record)) {
+      if (record.index <= this.tail.index) this.truncateBefore(record);
+      if (!follows(this.tail, record)) {
         throw new FlotillaError(
           'DATA_LOSS',
           `record ${record.index} of the leader does not continue this node's log: one of the two is corrupt`,
@@ -73,19 +65,14 @@ export class CachedLog {
   /** Resets to an empty log that starts after a snapshot. */
   replaceWith(tail: LogTail): void {
     this.cache.clear(logIndex(tail.index + 1));
-    this.start = tail;
-    this.end = tail;
+    this.begin = tail;
+    this.tail = tail;
     this.observer.replaced?.(tail);
-  }
-
-  /** Records that the log has been compacted up to `begin`. */
-  beginAfter(begin: LogTail): void {
-    this.start = begin;
   }
 
   private append(record: LogRecord): void {
     this.cache.append(record);
-    this.end = tailAfter(record);
+    this.tail = tailAfter(record);
     this.observer.appended?.(record);
   }
 
@@ -94,7 +81,7 @@ export class CachedLog {
     const before = logIndex(record.index - 1);
     const kept = this.cache.get(before);
     this.cache.truncateAfter(before);
-    this.end =
+    this.tail =
       kept === undefined
         ? {
             index: before,
@@ -118,10 +105,10 @@ export class CachedLog {
    */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
     if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'this node is removing its replica of the log');
-    if (from <= this.start.index) {
+    if (from <= this.begin.index) {
       throw new FlotillaError(
         'POSITION_REMOVED',
-        `record ${from} was deleted; the log begins with record ${this.start.index + 1}`,
+        `record ${from} was deleted; the log begins with record ${this.begin.index + 1}`,
       );
     }
     const hot = this.cache.slice(from, to, maxBytes);
@@ -150,8 +137,8 @@ export class CachedLog {
     // If the oldest cached record matches, an earlier one on disk may match too.
     const stored = hot === undefined || hot === beginIndex ? await this.stored.indexOfTime(isLate) : undefined;
     const found = stored !== undefined && stored < beginIndex ? stored : hot;
-    const first = Math.max(found ?? Number.POSITIVE_INFINITY, this.start.index + 1);
-    return first > this.end.index ? undefined : logIndex(first);
+    const first = Math.max(found ?? Number.POSITIVE_INFINITY, this.begin.index + 1);
+    return first > this.tail.index ? undefined : logIndex(first);
   }
 
   evictThrough(index: LogIndex): void {

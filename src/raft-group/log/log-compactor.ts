@@ -65,7 +65,7 @@ export class LogCompactor {
         // A snapshot may have replaced the log meanwhile.
         if (through <= core.beginIndex) continue;
         core.compactThrough(through);
-        log.beginAfter(before);
+        log.begin = before;
         storage.persist([{ group, records: [], cutThrough: through }]).catch((error: unknown) => inbox.fail(error));
       }
     } catch (error) {

@@ -77,9 +77,8 @@ export class ReadIndexes {
     if (requestId > this.requestId || index === 0) return;
     const covered = this.inFlight.findLastIndex(({ minRequestId }) => minRequestId <= requestId) + 1;
     for (const { resolve } of this.inFlight.splice(0, covered)) resolve(index);
-    if (this.inFlight.length > 0) return;
-    this.deadline.set(Number.POSITIVE_INFINITY);
-    this.startNextRequest();
+    // The deadline stays set, because the next read moves it and a retry without reads does nothing.
+    if (this.inFlight.length === 0) this.startNextRequest();
   }
 
   /** Resends the request in flight to the new leader immediately. */

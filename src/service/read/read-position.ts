@@ -25,22 +25,16 @@ export interface CommittedEnd {
   readonly confirmed: boolean;
 }
 
-/**
- * Returns the stream's commit index, confirmed by a majority if possible. On NO_LEADER, falls back to the local one.
- */
-export function committedEnd({
-  group,
-}: {
-  readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'>;
-}): Promise<CommittedEnd> {
-  return group.confirmReadIndex().then(confirmedEnd, (error: unknown) => {
-    if (!(error instanceof FlotillaError) || error.code !== 'NO_LEADER') throw error;
+/** Returns the stream's commit index, confirmed by a majority. On NO_LEADER, it may fall back to the local one. */
+export function committedEnd(
+  { group }: { readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'> },
+  mayFallBack = true,
+): Promise<CommittedEnd> {
+  const fallBack = (error: unknown): CommittedEnd => {
+    if (!mayFallBack || !(error instanceof FlotillaError) || error.code !== 'NO_LEADER') throw error;
     return { index: group.commitIndex, confirmed: false };
-  });
-}
-
-export function confirmedEnd(index: LogIndex): CommittedEnd {
-  return { index, confirmed: true };
+  };
+  return group.confirmReadIndex().then((index) => ({ index, confirmed: true }), fallBack);
 }
 
 /**

@@ -6,9 +6,7 @@ import type { SnapshotAccess } from '../aggregates/snapshot-access.js';
 import { BuildWait } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
-  type CommittedEnd,
   committedEnd,
-  confirmedEnd,
   type EventBound,
   endPosition,
   firstPosition,
@@ -49,12 +47,16 @@ export class ReadSession {
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
     if (isLocal) stream.group.expectCommits();
-    const end = isLocal ? this.localEnd : await this.confirmEnd();
+    const end = isLocal
+      ? { index: stream.group.commitIndex, confirmed: false }
+      : await committedEnd(stream, plan.consistency !== 'confirmed');
     const { revision } = stream;
     if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
     const found = snapshot?.found;
-    const whole = isWhole ? this.wholeRange(end.index) : await resolveRange(stream, plan, end.index);
+    const whole = isWhole
+      ? rangeFrom(firstPosition(stream), plan, end.index)
+      : await resolveRange(stream, plan, end.index);
     const bounds = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const isFromStart = plan.start === undefined && found === undefined;
     const isReady = this.mayBeShort && stream.index.state === 'current';
@@ -76,9 +78,8 @@ export class ReadSession {
     if (sending !== undefined) await sending;
     const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
     try {
-      // This function must not await the rows itself, because it would retain them while the reader is stalled.
-      if (this.mayBeShort) await this.load(range).then((rows) => this.sendRows(range, rows));
-      else await this.sendSteps(range, latest);
+      // This function must not hold the rows or their promise, because it would retain them for a stalled reader.
+      await (this.mayBeShort ? this.sendShort(range) : this.sendSteps(range, latest));
     } catch (error) {
       // The log's error refers to records, but the reader needs an event id to resume from.
       const isRemoved = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
@@ -130,21 +131,12 @@ export class ReadSession {
     return { range: Number.isFinite(plan.last) && !plan.fromNow ? await lastOf(stream, range, plan, reader) : range };
   }
 
-  private confirmEnd(): Promise<CommittedEnd> {
-    const { plan, stream } = this.parts;
-    return plan.consistency === 'confirmed' ? stream.group.confirmReadIndex().then(confirmedEnd) : committedEnd(stream);
+  private sendShort(range: ReadRange): Promise<void> {
+    const { filter, last: through, afterCounter } = range;
+    return this.parts.stream.load(filter, { through, afterCounter }).then((rows) => this.sendRows(range, rows));
   }
 
-  private wholeRange(end: LogIndex): ReadRange {
-    return rangeFrom(firstPosition(this.parts.stream), this.parts.plan, end);
-  }
-
-  /** Resolves with undefined if the result does not fit in one response or the index cannot provide it. */
-  private load({ filter, last, afterCounter }: ReadRange): Promise<EventRows | undefined> {
-    return this.parts.stream.load(filter, { through: last, afterCounter });
-  }
-
-  /** Sends the whole result as one part, or else step by step. */
+  /** Sends the whole result as one part, or step by step if it could not be loaded. */
   private sendRows(range: ReadRange, loaded: EventRows | undefined): Promise<void> | undefined {
     const { stream, plan, sink, reader, onSent } = this.parts;
     // If retention has overtaken the start of the read, the first step reports the gap.
@@ -195,10 +187,6 @@ export class ReadSession {
       start === undefined ||
       start.id.counter <= (await lastCounterAt(this.parts.stream, this.parts.stream.group.commitIndex))
     );
-  }
-
-  private get localEnd(): CommittedEnd {
-    return { index: this.parts.stream.group.commitIndex, confirmed: false };
   }
 
   private cachedEndId(end: LogIndex): EventId | undefined {
