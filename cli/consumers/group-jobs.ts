@@ -128,8 +128,12 @@ or finished.`;
 }
 
 function cancelCommand(family: Family): Command {
-  const help = `The job is not delivered again. If it is running, its handler is aborted, and its
-response is not stored. The command fails if the job is finished or still scheduled.`;
+  const effect =
+    family === 'webhook'
+      ? 'its request is aborted, but the\ntarget may still process it'
+      : 'its handler is aborted, and its\nresponse is not stored';
+  const help = `The job is not delivered again. If it is running, ${effect}.
+The command fails if the job is finished or still scheduled.`;
   const command = jobCommand(family, 'cancel', 'cancel a job', help);
   return command.action(async (name: string, id: string) => {
     const settings = checkedJob(command, name, id);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { parseEventId } from '../../src/event/index.js';
 import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
 import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.js';
 import { compileErasureSelector } from '../../src/wire/index.js';
@@ -226,4 +227,20 @@ test('a new leader keeps the spacing of requests', async () => {
   assert.deepEqual(target.events, [1]);
   await cluster.advance(12_500);
   assert.deepEqual(target.events, [1, 2]);
+});
+
+test('a cancellation aborts the request of its job before the next one is sent', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 1 }, { onUndeliverable: 'pause' });
+  const cancelled = cluster.stream(1).consumers.single.cancel('a', parseEventId('1.1', 'id'), () => true);
+  await cluster.advance(1000);
+  assert.equal(await cancelled, 'cancelled');
+  assert.deepEqual(
+    target.sent.map(({ event, signal }) => [event, signal.aborted]),
+    [
+      [1, true],
+      [2, false],
+    ],
+  );
+  await answer(200);
+  assert.deepEqual([target.events, state()?.attempts?.length], [[1, 2, 3], 1]);
 });

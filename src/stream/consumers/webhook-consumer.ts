@@ -33,6 +33,8 @@ export class WebhookConsumer {
   private readonly options: WebhookConsumerOptions;
   private readonly lost = new AbortController();
   private readonly inFlight = new Set<Promise<void>>();
+  /** Aborts the open requests, by delivery id. */
+  private readonly requests = new Map<number, AbortController>();
   /**
    * Set when a pause is requested, and resolves to whether the pause was committed. Deliveries wait for this promise,
    * and stop if it resolves to true.
@@ -59,13 +61,15 @@ export class WebhookConsumer {
         for (const delivery of deliveries) this.begin(seat, delivery);
         return undefined;
       },
+      // The next event is sent at once, and must not overlap with this request.
+      cancelled: (id) => this.requests.get(id)?.abort(),
       ended: ({ code }) => {
-        if (LOST.has(code)) this.lost.abort();
+        if (LOST.has(code)) for (const each of [this.lost, ...this.requests.values()]) each.abort();
         end();
       },
     });
     if (!isCurrent()) {
-      seat.leave();
+      void seat.leave();
       return;
     }
     seat.grant(LIMITS.webhookEvents);
@@ -81,14 +85,18 @@ export class WebhookConsumer {
 
   /** Never rejects. */
   private async deliver(seat: ConsumerHandle, { id, attempt: number, event }: Delivery): Promise<void> {
-    if ((await this.pausing) === true) return;
+    if ((await this.pausing) === true || this.lost.signal.aborted) return;
     if (seat.eventIdOf(id) === undefined) {
       await this.settle(seat, { acknowledged: [], refused: [{ id, isReleased: true }], extended: [] });
       return seat.grant(1);
     }
     const { webhook } = this.options.group;
     const request = { webhook, event: eventToJson(event), source: this.options.source };
-    const outcome = await attemptDelivery(this.options, request, number, this.lost.signal);
+    const ending = new AbortController();
+    this.requests.set(id, ending);
+    const outcome = await attemptDelivery(this.options, request, number, ending.signal);
+    this.requests.delete(id);
+    if (ending.signal.aborted) return seat.grant(1);
     const { storedError = outcome.attempt.error, retryAfterMs = 0 } = outcome;
     const attempt = { ...outcome.attempt, error: storedError };
     const isTaken = attempt.status >= 200 && attempt.status < 300;
