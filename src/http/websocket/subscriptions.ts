@@ -113,6 +113,9 @@ export class TailSubscription implements Subscription {
   }
 }
 
+/** The first character of a settlement's request id. The message's `ref` follows it. */
+const MARKS = { response: 'r', other: 'o' } as const;
+
 /** Consumes as part of a consumer group. */
 export class GroupSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
@@ -143,7 +146,7 @@ export class GroupSubscription implements Subscription {
   }
 
   answer(message: AckMessage): unknown {
-    const { count, ref: requestId, acknowledged, refused, extended, response, cancelsCredit = false } = message;
+    const { count, ref, acknowledged, refused, extended, response, cancelsCredit = false } = message;
     const credit = acknowledged.length + refused.length;
     this.isStopping ||= cancelsCredit;
     if (count > 0 || (credit + extended.length === 0 && !cancelsCredit))
@@ -152,7 +155,7 @@ export class GroupSubscription implements Subscription {
       );
     if (response !== undefined && cancelsCredit) throw invalidArgument('stop: cannot be combined with events');
     const settlement = {
-      requestId,
+      requestId: (response === undefined ? MARKS.other : MARKS.response) + ref,
       acknowledged,
       refused,
       extended,
@@ -160,7 +163,7 @@ export class GroupSubscription implements Subscription {
       ...(response && { response }),
       ...(cancelsCredit && { cancelsCredit }),
     };
-    return this.sendRequest({ settlement, credit: this.isStopping ? 0 : credit });
+    return this.sendRequest({ settlement, credit: this.isStopping || response !== undefined ? 0 : credit });
   }
 
   private onResponse(answer: MemberAnswer): Promise<void> | undefined {
@@ -176,16 +179,25 @@ export class GroupSubscription implements Subscription {
       case 'deliveries':
         return socket.send({ op: 'deliveries', id, deliveries: answer.deliveries.map(deliveryToJson) });
       case 'settled':
-        return answer.outcome instanceof FlotillaError
-          ? socket.fail(answer.outcome, { id, ref: answer.requestId })
-          : socket.send({
-              op: 'acked',
-              id,
-              ref: answer.requestId,
-              ...(answer.outcome && receiptMessage(answer.outcome)),
-              ...(answer.hasLongDelay && { warning: LONG_DELAY_WARNING }),
-            });
+        return this.onSettled(answer);
     }
+  }
+
+  private onSettled(answer: Extract<MemberAnswer, { kind: 'settled' }>): Promise<void> | undefined {
+    const { id, socket } = this.options;
+    const { requestId, outcome, hasLongDelay } = answer;
+    const ref = requestId.slice(1);
+    // A rejected response leaves its delivery open, so the credit of a response waits for the outcome.
+    const isOpen = outcome instanceof FlotillaError && outcome.code !== 'DELIVERY_EXPIRED';
+    if (requestId.startsWith(MARKS.response) && !isOpen && !this.isStopping) void this.sendRequest({ credit: 1 });
+    if (outcome instanceof FlotillaError) return socket.fail(outcome, { id, ref });
+    return socket.send({
+      op: 'acked',
+      id,
+      ref,
+      ...(outcome && receiptMessage(outcome)),
+      ...(hasLongDelay && { warning: LONG_DELAY_WARNING }),
+    });
   }
 }
 

@@ -225,4 +225,35 @@ for (const node of cluster.nodes) {
     assert.equal(await respond(), firstId);
     assert.equal((await until('it is readable', () => client.get(firstId))).parentId, id);
   });
+
+  test(`a rejected response returns no credit to a WebSocket on node ${node.actor}`, async (context) => {
+    const name = `credit-${port}`;
+    await client.append([1, 2, 3, 4].map((at) => ({ namespace: `/${name}/jobs/${at}` })));
+    const group = client.group(name, { glob: `/${name}/jobs/*` });
+    await group.create();
+    const socket = new WebSocket(`ws://127.0.0.1:${port + 1000}/v1/streams/default/socket`);
+    context.after(() => socket.terminate());
+    const deliveries: { deliveryId: number; event: { id: string } }[] = [];
+    const replies = new Map<string, string>();
+    socket.on('message', (text) => {
+      const message = JSON.parse(String(text));
+      if (message.op === 'deliveries') deliveries.push(...message.deliveries);
+      else replies.set(message.ref, message.code ?? message.op);
+    });
+    await once(socket, 'open');
+    socket.send(JSON.stringify({ op: 'subscribe', id: 'a', group: name, credit: 1 }));
+    const delivery = (at: number) => until('the job is delivered', () => deliveries[at]);
+    const respond = async (at: number, ref: string, conditions: object[] = []) => {
+      const response = { acknowledge: [(await delivery(at)).deliveryId], events: [{ namespace: '/a' }], conditions };
+      socket.send(JSON.stringify({ op: 'ack', id: 'a', ref, ...response }));
+      return await until('the node replies', () => replies.get(ref));
+    };
+    assert.equal(await respond(0, 'conflict', [{ globs: [`/${name}/jobs/*`] }]), 'CONDITION_FAILED');
+    assert.equal((await group.info()).inFlight, 1);
+    assert.equal(await respond(0, 'stored'), 'acked');
+    await group.cancel((await delivery(1)).event.id);
+    assert.equal(await respond(1, 'late'), 'DELIVERY_EXPIRED');
+    await delivery(2);
+    assert.equal((await group.info()).inFlight, 1);
+  });
 }
