@@ -31,6 +31,7 @@ def post(path, body, gives_up=lambda: False):
     headers = {"Content-Type": "application/json"}
     if API_KEY:
         headers["Authorization"] = f"Bearer {API_KEY}"
+    reported = set()
     while not gives_up():
         url = URLS[0]
         request = urllib.request.Request(url + path, json.dumps(body).encode(), headers)
@@ -40,8 +41,12 @@ def post(path, body, gives_up=lambda: False):
         except urllib.error.HTTPError as error:
             if error.code < 500 and error.code != 429:
                 raise Refused(json.load(error)) from None
-        except (OSError, http.client.HTTPException):
-            pass
+            failure = f"{url} failed: {error}"
+        except (OSError, http.client.HTTPException) as error:
+            failure = f"{url} failed: {error}"
+        if failure not in reported:
+            reported.add(failure)
+            print(failure, flush=True)
         if URLS[0] == url:
             URLS.append(URLS.pop(0))
         time.sleep(0.2)
@@ -82,6 +87,7 @@ def handle(delivery):
         # With the key, a repeated request returns the first one's receipt.
         body = {"acknowledge": [delivery_id], "events": [result], "idempotencyKey": f"{event['id']}/{delivery_id}"}
     except Exception as error:
+        print(f"failed {event['namespace']}: {error!r}", flush=True)
         body = {"retry": [{"deliveryId": delivery_id, "error": repr(error)}]}
     done.set()
     deadline = time.monotonic() + ACK_TIMEOUT_MS / 1000

@@ -27,14 +27,18 @@ test(
     await reaches(group, { acknowledged: 1, redelivered: 0 });
     assert.equal(await group.cancel(await submit('cancelled', { seconds: 600 })), 'cancelled');
     await worker.waitForOutput(/abandoned \/documents\/cancelled/);
+    const invalid = await submit('invalid', { text: null });
+    await worker.waitForOutput(/failed \/documents\/invalid: AttributeError/);
+    await group.cancel(invalid);
 
     const interrupted = await submit('interrupted', { seconds: 2 });
     await leader.kill();
     await reaches(group, { acknowledged: 2 });
     const last = await submit('last', { seconds: 1 });
     worker.kill('SIGTERM');
-    const { code, stderr } = await worker.result();
+    const { code, stdout, stderr } = await worker.result();
     assert.deepEqual([code, stderr], [0, '']);
+    assert.match(stdout, new RegExp(`^${urls[0]} failed: .+$`, 'm'));
     const results = await toArray(client.read({ glob: '/documents/*/counted', consistency: 'confirmed' }));
     assert.deepEqual(
       results.map((event) => [event.parentId, event.value()]),
