@@ -14,9 +14,9 @@ export interface RetentionHold {
 }
 
 const REMEDIES: Readonly<Record<UnfinishedState, string>> = {
-  unsettled: 'let a consumer finish it',
+  unsettled: 'cancel it or let a consumer finish it',
   parked: 'replay or drop it',
-  replaying: 'let a consumer finish it',
+  replaying: 'cancel it or let a consumer finish it',
   missed: 'replay or drop the missed events',
 };
 

@@ -1,4 +1,4 @@
-import { type Finding, LIMITS, retentionHoldText, shellCommand, type UnfinishedState } from '../../base/index.js';
+import { type Finding, LIMITS, type RetentionHold, retentionHoldText, shellCommand } from '../../base/index.js';
 import { type ConsumerGroup, failingCountOf, type ParkedLoss, pauseOf } from '../../machine/stream/index.js';
 import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
 import { checkRecurring } from './recurring-checks.js';
@@ -17,20 +17,17 @@ export async function checkConsumers(
   return [...ofGroups, ...checkHold(name, stream), ...checkSchedule(name, stream), ...checkRecurring(name, stream)];
 }
 
-const HOLD_COMMANDS: Readonly<Record<UnfinishedState, string>> = {
-  unsettled: 'group show',
-  parked: 'group parked list',
-  replaying: 'group jobs list',
-  missed: 'group show',
-};
-
 function checkHold(stream: string, { retention: { hold } }: Stream): Finding[] {
   if (hold === undefined) return [];
-  const command =
-    hold.state === null
-      ? shellCommand`flotilla stream show ${stream}`
-      : `flotilla ${HOLD_COMMANDS[hold.state]} ${shellCommand`${hold.group ?? ''} --stream ${stream}`}`;
+  const command = holdCommand(stream, hold);
   return [{ check: 'retention', severity: 'warning', stream, evidence: retentionHoldText(hold), command }];
+}
+
+function holdCommand(stream: string, { group, eventId, state }: RetentionHold): string {
+  if (group === null || eventId === null) return shellCommand`flotilla stream show ${stream}`;
+  if (state === 'parked') return shellCommand`flotilla group parked list ${group} --stream ${stream}`;
+  if (state === 'missed') return shellCommand`flotilla group show ${group} --stream ${stream}`;
+  return shellCommand`flotilla group jobs show ${group} ${eventId} --stream ${stream}`;
 }
 
 function checkSchedule(stream: string, { schedule: { retentionHold: hold } }: Stream): Finding[] {

@@ -74,6 +74,7 @@ test(
     const { id } = await client.produce({ namespace: '/jobs/1', data: 'later', delayMs: HOUR / 2 });
     await advanceTime(3 * HOUR);
     assert.equal((await client.stream()).retentionHold?.eventId, id);
+    assert.match(await findingsOf(client), new RegExp(`cancel it.*: flotilla group jobs show ocr ${id} --stream`));
     for await (const { event } of client.group('ocr').deliveries()) {
       assert.deepEqual([event.id, event.text()], [id, 'later']);
       break;
