@@ -22,6 +22,8 @@ declare function handler(delivery: import('flotilla/client').Delivery): Promise<
 declare const sendMail: typeof handler;
 declare function sendInvoice(order: string, total: number): Promise<void>;
 declare function saveThumbnail(response: Response, options: { signal: AbortSignal }): Promise<void>;
+declare function recognize(event: import('flotilla/client').Event, options: { signal: AbortSignal }): Promise<string>;
+declare function renderPage(event: import('flotilla/client').Event): Promise<void>;
 declare function loadPosition(): Promise<{ id: string; incarnation: string } | undefined>;
 declare function savePosition(position: { id: string; incarnation: string }): Promise<void>;`;
 

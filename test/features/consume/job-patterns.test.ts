@@ -1,0 +1,199 @@
+/** Runs the examples of docs/guides/from-bullmq.md, and checks what the page promises for each. */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { test } from 'node:test';
+import { ignoreFailure } from '../../../src/base/index.js';
+import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.js';
+import { deferred } from '../../../src/client/produce/pending-batches.js';
+import type { TestCluster } from '../../../src/testing/index.js';
+import { linesOf } from '../../support/docs.js';
+import { textsOf, withTestCluster } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+interface Page {
+  readonly cluster: TestCluster;
+  readonly jobs: FlotillaClient;
+  /** Starts the example that contains `words`. It resolves to the lines that it logs. */
+  start(words: string, scope?: object): Promise<string[]>;
+  stop(): void;
+}
+
+function withPage(nodes: number, body: (page: Page) => Promise<void>): ReturnType<typeof withTestCluster> {
+  return withTestCluster({ nodes }, async (cluster) => {
+    await cluster.client.createStream('jobs', { maxAgeMs: 7 * DAY_MS, maxBytes: 20 * 2 ** 30, keepUnfinished: true });
+    const jobs = cluster.client.forStream('jobs');
+    const stop = new AbortController();
+    const examples: Promise<string[]>[] = [];
+    const start = (words: string, scope = {}): Promise<string[]> => {
+      const lines = linesOf('guides/from-bullmq.md', words, { jobs, createHash, signal: stop.signal, ...scope });
+      examples.push(lines);
+      return lines;
+    };
+    try {
+      await body({ cluster, jobs, start, stop: () => stop.abort() });
+    } finally {
+      stop.abort();
+      await Promise.all(examples);
+    }
+  });
+}
+
+function gate(): { opened: Promise<void>; open(): void } {
+  const { promise, resolve } = deferred<void>();
+  return { opened: promise, open: () => resolve() };
+}
+
+const countOf = async (client: FlotillaClient, glob: string): Promise<number> =>
+  (await textsOf(client.read({ glob }))).length;
+
+const settled = (jobs: FlotillaClient, group: string): Promise<boolean> =>
+  until(`${group} has no backlog`, async () => (await jobs.group(group).info()).backlog === 0);
+
+test(
+  'the queue deletes a finished job, and keeps a parked one of which the hook is notified',
+  withPage(1, async ({ cluster, jobs, start, stop }) => {
+    const sent: string[] = [];
+    const sendMail = async (delivery: Delivery): Promise<void> => {
+      if (delivery.event.namespace === '/mails/eve') await delivery.park('no such mailbox');
+      sent.push(delivery.event.namespace);
+    };
+    void start('mails.run(', { sendMail });
+    await until('the first mail is sent', () => sent.length === 1);
+    const { id } = await jobs.produce({ namespace: '/mails/eve' });
+    await until('the second is parked', () => sent.length === 2);
+    await jobs.group('failed-mails', { glob: '/$parked/mails/**' }).create();
+    const hook = start('failed-mails');
+    await settled(jobs, 'failed-mails');
+    await cluster.advanceTime(8 * DAY_MS);
+    assert.equal(await countOf(jobs, '/mails/ann'), 0);
+    assert.equal((await jobs.group('mails').job(id)).state, 'parked');
+    stop();
+    assert.deepEqual(await hook, ['/mails/eve no such mailbox']);
+  }),
+);
+
+test(
+  'a ten-minute job starts once during a rolling restart, and its caller gets the result',
+  withPage(3, async ({ cluster, start }) => {
+    const { opened, open } = gate();
+    let starts = 0;
+    const recognize = async (): Promise<string> => {
+      starts++;
+      await opened;
+      return 'Dear Ann';
+    };
+    const caller = start('jobs.tail(');
+    void start('recognize(', { recognize });
+    await until('the job runs', () => starts > 0);
+    for (const node of [1, 2, 3]) {
+      await cluster.restart(node);
+      await cluster.advanceTime(3.5 * MINUTE_MS);
+    }
+    open();
+    assert.equal((await caller).at(-1), '/documents/7/recognized Dear Ann');
+    assert.equal(starts, 1);
+  }),
+);
+
+for (const [outcome, last] of [
+  ['cancelled', '/$cancelled/ocr '],
+  ['parked', '/$parked/ocr/documents/7 '],
+])
+  test(
+    `the caller sees a job's progress, and stops waiting when it is ${outcome}`,
+    withPage(1, async ({ jobs, start }) => {
+      const following = gate();
+      const tail = (options: object) => jobs.tail({ ...options, onCaughtUp: following.open });
+      const caller = start('jobs.tail(', { jobs: { produce: jobs.produce.bind(jobs), tail } });
+      await following.opened;
+      const recognize = async ({ id }: Event): Promise<string> => {
+        if (outcome === 'cancelled') await jobs.group('ocr').cancel(id);
+        throw new Error('unreadable');
+      };
+      // Without `onFailure`, the worker warns of its handler's first error.
+      const run = (handler: () => Promise<void>, options: object) =>
+        jobs
+          .group('ocr', { glob: '/documents/*', maxDeliveries: 1 })
+          .run(handler, { ...options, onFailure: ignoreFailure });
+      void start('recognize(', { recognize, jobs: { publish: jobs.publish.bind(jobs), group: () => ({ run }) } });
+      assert.deepEqual(await caller, ['/documents/7/progress recognizing', last]);
+    }),
+  );
+
+test(
+  'an urgent job runs while bulk jobs occupy all their slots',
+  withPage(1, async ({ jobs, start }) => {
+    await jobs.append(Array.from({ length: 100 }, (_, at) => ({ namespace: `/exports/bulk/${at}` })));
+    const { opened, open } = gate();
+    const started: string[] = [];
+    const handler = ({ event }: Delivery): Promise<void> => {
+      started.push(event.namespace);
+      return opened;
+    };
+    void start('/exports/urgent', { handler });
+    await until('two bulk jobs run', () => started.length === 2);
+    await jobs.produce({ namespace: '/exports/urgent/1' });
+    await until('a third job runs', () => started.length > 2);
+    assert.deepEqual(started.slice(2), ['/exports/urgent/1']);
+    open();
+  }),
+);
+
+test(
+  "a tenant with a backlog occupies four slots, and another tenant's job starts beside them",
+  withPage(1, async ({ jobs, start }) => {
+    const report = (_: unknown, at: number) => ({ namespace: `/reports/acme/${at}`, tags: [`lane:acme/${at % 4}`] });
+    await jobs.append(Array.from({ length: 2000 }, report));
+    const { opened, open } = gate();
+    const tenants: string[] = [];
+    const handler = ({ event }: Delivery): Promise<void> => {
+      tenants.push(String(event.namespace.split('/')[2]));
+      return opened;
+    };
+    void start('lane:', { handler });
+    await until('the small tenant runs', () => tenants.includes('zenith'));
+    assert.deepEqual(tenants.toSorted(), ['acme', 'acme', 'acme', 'acme', 'zenith']);
+    open();
+  }),
+);
+
+test(
+  'a book is finished once, although one page is parked for longer than max-age',
+  withPage(1, async ({ cluster, jobs, start }) => {
+    let isBroken = true;
+    const renderPage = async ({ namespace }: Event): Promise<void> => {
+      if (isBroken && namespace.endsWith('/1')) throw new Error('out of ink');
+    };
+    const group = (name: string, settings: object) => ({
+      run: (handler: () => Promise<void>, options: object) =>
+        jobs.group(name, { ...settings, maxDeliveries: 1 }).run(handler, { ...options, onFailure: ignoreFailure }),
+    });
+    const quiet = { group, produce: jobs.produce.bind(jobs), aggregate: jobs.aggregate.bind(jobs) };
+    void start('renderPage(', { renderPage, jobs: quiet });
+    await until('two pages are rendered', async () => (await countOf(jobs, '/books/7/rendered')) === 2);
+    await cluster.advanceTime(8 * DAY_MS);
+    assert.deepEqual([await countOf(jobs, '/books/7'), await countOf(jobs, '/books/7/finished')], [0, 0]);
+    isBroken = false;
+    await jobs.group('pages').replayParked();
+    await until('the book is finished', async () => (await countOf(jobs, '/books/7/finished')) > 0);
+    await settled(jobs, 'pages');
+    assert.equal(await countOf(jobs, '/books/7/finished'), 1);
+  }),
+);
+
+test(
+  'a job that runs twice charges the ledger once',
+  withPage(1, async ({ cluster, jobs, start }) => {
+    await cluster.client.createStream('ledger');
+    await jobs.append(['5', '5'].map((data) => ({ namespace: '/usage/ann', data })));
+    const billed = (count: number) => until('the jobs ran', async () => (await countOf(jobs, '/usage/*/*')) === count);
+    void start('forStream(');
+    await billed(2);
+    await jobs.group('billing').reset('beginning');
+    await billed(4);
+    assert.deepEqual(await textsOf(cluster.client.forStream('ledger').read()), ['5', '5']);
+  }),
+);
