@@ -126,7 +126,8 @@ else
   (($# == 0)) || fail "testing $1 needs Docker, but no engine answers"
   ((EUID == 0)) || fail 'no Docker engine answers, and building with buildah needs root'
   for program in buildah mmdebstrap ip; do
-    type -P "$program" > /dev/null || fail "no Docker engine answers, and $program is missing; see CONTRIBUTING.md"
+    type -P "$program" > /dev/null ||
+      fail "no Docker engine answers, and $program is missing; see docs/internals/testing.md"
   done
   # All mounts and processes belong to the namespaces and end with them, so the cleanup cannot delete through a mount.
   work=$(mktemp -d)

@@ -337,7 +337,8 @@ test('every command in the manual is accepted, and refuses a port that is in use
   const server = createServer().listen(port, '127.0.0.1');
   context.after(() => once(server.close(), 'close'));
   await once(server, 'listening');
-  const lines = read(ROOT, 'docs/reference/benchmarks.md').match(/(?<=npm run bench -- )[^`#\n]+/g);
+  const pages = read(ROOT, 'docs/reference/benchmarks.md') + read(ROOT, 'docs/internals/testing.md');
+  const lines = pages.match(/(?<=npm run bench -- )[^`#\n]+/g);
   assert.ok(lines !== null);
   for (const line of lines.filter((each) => !each.includes('--help'))) {
     const { code, stderr } = await start(line.trim().replace('../before', '.'), { POSTGRES_BIN: folder }).result();

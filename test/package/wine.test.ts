@@ -28,7 +28,7 @@ async function run(...command: string[]): Promise<string> {
     TIMEOUT_MS,
   );
   const output = readFileSync(join(folder, 'output'), 'utf8');
-  assert.equal(code, 0, `${command.join(' ')} failed (see CONTRIBUTING.md if a program is missing):\n${output}`);
+  assert.equal(code, 0, `${command.join(' ')} failed (docs/internals/testing.md lists its programs):\n${output}`);
   return output;
 }
 

@@ -1,4 +1,4 @@
-/** The ids in test clusters, which resemble those of a cluster with a past. See "Writing tests" in CONTRIBUTING.md. */
+/** The ids in test clusters, which resemble those of a cluster with a past. See docs/internals/testing.md. */
 import assert from 'node:assert/strict';
 import { actorId, counter } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';

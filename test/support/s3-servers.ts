@@ -1,4 +1,4 @@
-/** Starts real S3-compatible servers on loopback, with static credentials. See CONTRIBUTING.md. */
+/** Starts real S3-compatible servers on loopback, with static credentials. See docs/internals/testing.md. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -65,7 +65,7 @@ export class ControlPlane {
     });
     const state = () => this.programs.map(({ stderr }) => stderr.slice(-2000)).join('\n');
     const isReady = () => {
-      assert.ok(!this.programs.some(({ exit }) => exit), `see CONTRIBUTING.md if a program is missing:\n${state()}`);
+      assert.ok(!this.programs.some(({ exit }) => exit), `docs/internals/testing.md lists the programs:\n${state()}`);
       return this.send('GET', '/readyz').then(
         (response) => response.resume().statusCode === 200,
         () => false,

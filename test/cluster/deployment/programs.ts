@@ -17,7 +17,7 @@ export function run(program, ...args) {
 
 export async function outputOf(program, ...args) {
   const { code, stdout, stderr } = await run(program, ...args);
-  assert.equal(code, 0, `${program} failed (see CONTRIBUTING.md if it is missing):\n${stdout}${stderr}`);
+  assert.equal(code, 0, `${program} failed (see docs/internals/testing.md if it is missing):\n${stdout}${stderr}`);
   return stdout;
 }
 
