@@ -31,8 +31,7 @@ const REASONS_INTRODUCTION = `## Reasons
 
 Some errors also have a reason, which narrows down the cause. It appears in the gRPC trailer \`flotilla-reason\`, the
 \`reason\` field of a \`Failure\` message or HTTP problem document, and \`FlotillaError.reason\`. Reasons are stable,
-but later releases may add more. If the reason is missing or unknown, handle the error by its code. Nodes before 0.3.0
-send none.
+but later releases may add more. If the reason is missing or unknown, handle the error by its code.
 `;
 
 const INTERNAL_CODES = ['REMOVED', 'ROLLED_BACK'];
