@@ -84,6 +84,7 @@ export async function silentMembers(attack: Attack): Promise<void> {
           stream: '',
           group,
           leaderOnly: false,
+          worker: undefined,
           tracksLeases: false,
           packed: false,
           incarnation: '',

@@ -160,7 +160,7 @@ export const WARNINGS = {
   },
   FLOTILLA_ORDER_BY_NAMESPACE: {
     cause:
-      'A typed consumer group is ordered by namespace, as before 0.3.0, so the events of one entity can overtake ' +
+      'A typed consumer group is ordered by namespace, so the events of one entity can overtake ' +
       'each other.',
     remedy: "Call `set({ order: 'entity' })`. To keep the order by namespace, pass `order: 'namespace'`.",
   },

@@ -245,7 +245,6 @@ async function groups(node: Node): Promise<void> {
   const { service, stream } = node;
   const [pulled] = await service.groups.pull(ADMIN, { stream, ...named, limit: 1, waitMs: 10_000 });
   await service.groups.settle(ADMIN, { stream, ...named, acknowledged: [pulled.id], refused: [], extended: [] });
-  if (service.groups.respond !== undefined) await singleJobs(node, named);
 
   const consumer = node.session('consume');
   const join = node.message('JoinGroup', { stream, ...group, tracksLeases: true });
@@ -276,6 +275,7 @@ async function groups(node: Node): Promise<void> {
   await node.call('replayParked', { ...selection, dryRun: true });
   await service.groups.drop(ADMIN, { stream, ...selection, copyIds: ['100001'.padStart(25, '0')] });
   await node.call('dropParked', selection);
+  if (service.groups.respond !== undefined) await singleJobs(node, named);
   await node.call('deleteGroup', named);
 }
 

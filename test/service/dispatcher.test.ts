@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
-import { type Feature, OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { type Feature, OPERATIONS, type Operation, requirementOf } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
 import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
@@ -239,8 +239,7 @@ test('an operation is rejected before routing until its required cluster version
   const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
   assert.ok(gated.length > 0);
   for (const operation of gated) {
-    const newest = operation.requires?.toSorted((one, other) => other.version - one.version)[0];
-    const { name, version } = present(newest, 'the operation has a requirement');
+    const { name, version } = present(requirementOf(operation, usesEverything), 'the operation has a requirement');
     const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { has: () => false, requireFeature } }));
     const call = dispatcher.register(operation, () => assert.fail('the handler must not run'));
     await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${name} ${version}` });

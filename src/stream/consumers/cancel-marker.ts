@@ -9,9 +9,10 @@ export function cancelledNamespace(group: string): string {
   return `/$cancelled/${group}`;
 }
 
-export function cancelMarker({ name, generation }: ConsumerGroup, parentId: EventId): PackedBody {
+export function cancelMarkers({ name, generation }: ConsumerGroup, jobs: readonly EventId[]): PackedBody {
   const metadata = new Map([[GENERATION_KEY, String(generation)]]);
-  return packBody([{ namespace: cancelledNamespace(name), parentId, data: new Uint8Array(0), metadata }]);
+  const marker = { namespace: cancelledNamespace(name), data: new Uint8Array(0), metadata };
+  return packBody(jobs.map((parentId) => ({ parentId, ...marker })));
 }
 
 export function generationOf({ metadata }: Event): number {

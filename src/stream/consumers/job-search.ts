@@ -37,8 +37,6 @@ export interface JobSource {
 /** A job can have several places in the log: the event or its due copy, and parked copies. */
 export interface FoundJob {
   readonly info: JobInfo;
-  /** The state on which the result is based. Its `settled` and `failed` are incomplete. */
-  readonly group: ConsumerGroup;
   /** The counters at which the job is unsettled, being replayed or missed. */
   readonly open: readonly number[];
   /** The counters of its copies that are parked. */
@@ -81,13 +79,13 @@ export async function findJob(
   const state = stateAt(id.counter);
   if (isPending && original !== undefined) {
     const status = { ...AT_REST, state: 'scheduled', attempt: 1, nextTryMs: original.deliverAt ?? 0 } as const;
-    return { info: infoOf(original, status), group: state, open: [], parked: [] };
+    return { info: infoOf(original, status), open: [], parked: [] };
   }
   const places = await placesOf(log, state, id, original);
   const event = original ?? places.copies.at(-1)?.event ?? (places.own && { ...places.own, id });
   if (event === undefined) return undefined;
   const { status, ...counters } = classify(places, stateAt, known, clock);
-  return { info: infoOf(event, status), group: state, ...counters };
+  return { info: infoOf(event, status), ...counters };
 }
 
 async function placesOf(log: ScannedLog, state: ConsumerGroup, id: EventId, original?: Event): Promise<Places> {

@@ -167,25 +167,25 @@ export class LocalGroup {
     while (this.isWriting) await this.flushed();
   }
 
-  /** Runs `cancel` after the job's earlier outcomes, and admits no others meanwhile. Calls must not overlap. */
-  async withoutOutcomes<Result>(jobCounter: number, cancel: () => Promise<Result>): Promise<Result> {
+  /** Runs `cancel` after the jobs' earlier outcomes, and admits no others meanwhile. Calls must not overlap. */
+  async withoutOutcomes<Result>(jobCounters: ReadonlySet<number>, cancel: () => Promise<Result>): Promise<Result> {
     // The mark is set before the first step runs.
     const result = Promise.resolve()
-      .then(() => this.awaitOutcomes(jobCounter))
+      .then(() => this.awaitOutcomes(jobCounters))
       .then(cancel)
       .finally(() => {
         // A runner that has stopped meanwhile still has the job's lease.
         this.stoppedWriters = new WeakSet();
         this.cancelling = undefined;
       });
-    this.cancelling = { jobCounter, ended: result.catch(ignoreFailure) };
+    this.cancelling = { jobCounters, ended: result.catch(ignoreFailure) };
     return await result;
   }
 
-  private async awaitOutcomes(jobCounter: number): Promise<void> {
+  private async awaitOutcomes(jobCounters: ReadonlySet<number>): Promise<void> {
     const { clock } = this.options;
     const untilMs = clock.nowMs() + LIMITS.cancelWaitMs;
-    while (this.runner?.isSettling(jobCounter) === true) {
+    while (this.runner?.isSettling(jobCounters) === true) {
       if (clock.nowMs() > untilMs)
         throw new FlotillaError('NOT_READY', "the job's outcome is still being stored; nothing was done: try again");
       void this.runner.hurry();

@@ -248,9 +248,14 @@ export class Runner {
     return open && statusOf({ dispatcher, clock: options.clock, group }, open, dispatcher.throttledCount > 0);
   }
 
-  /** Whether an acknowledgement or a parked copy of a job is being committed. */
-  isSettling(jobCounter: number): boolean {
-    return this.settlements.held().some((open) => open.jobCounter === jobCounter && open.state !== 'leased');
+  /** A job that has kept its lease through a change of the filter, which may no longer select it. */
+  carriedJob(jobCounter: number): OpenEvent | undefined {
+    return this.leases.all().find((open) => open.isCarried && !open.isErased && open.jobCounter === jobCounter);
+  }
+
+  /** Whether an acknowledgement or a parked copy of one of these jobs is being committed. */
+  isSettling(jobCounters: ReadonlySet<number>): boolean {
+    return this.settlements.held().some((open) => jobCounters.has(open.jobCounter) && open.state !== 'leased');
   }
 
   /** Call when the cancellation of the events with these keys is applied. None of them may be settling. */

@@ -15,10 +15,10 @@ import { suggestsRefusedAppend } from './reported-errors.js';
 import type { SpacePause } from './space-pause.js';
 import type { WorkingSet, WorkingSetOptions } from './working-set.js';
 
-/** The job whose cancellation is being committed. It may be neither acknowledged nor parked until that has ended. */
+/** The jobs whose cancellation is being committed. They may be neither acknowledged nor parked until that has ended. */
 export interface Cancelling {
   /** See `OpenEvent.jobCounter`. */
-  readonly jobCounter: number;
+  readonly jobCounters: ReadonlySet<number>;
   /** Never rejects. */
   readonly ended: Promise<unknown>;
 }
@@ -70,7 +70,7 @@ export class Settlements {
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
     const cancelling = this.options.cancelling();
-    if (cancelling !== undefined && ids.some((id) => this.leases.get(id)?.jobCounter === cancelling.jobCounter))
+    if (cancelling !== undefined && ids.some((id) => cancelling.jobCounters.has(this.leases.get(id)?.jobCounter ?? 0)))
       return await cancelling.ended.then(() => this.settle(member, settlement));
     if (settlement.cancelsCredit === true) {
       member.credit = 0;
@@ -130,7 +130,7 @@ export class Settlements {
   }
 
   isBeingCancelled({ jobCounter }: OpenEvent): boolean {
-    return this.options.cancelling()?.jobCounter === jobCounter;
+    return this.options.cancelling()?.jobCounters.has(jobCounter) === true;
   }
 
   /** Appends the parked copy atomically with the progress. */

@@ -1,5 +1,5 @@
 import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.js';
-import { type EventId, formatEventId } from '../../event/index.js';
+import type { EventId } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type ConsumerGroup,
@@ -14,8 +14,9 @@ import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
 import { RETRIED } from '../event-index/index.js';
 import type { QueuedEvent } from '../lookup/due-copies.js';
-import { cancelMarker } from './cancel-marker.js';
+import { cancelMarkers } from './cancel-marker.js';
 import { openFilter } from './group-filters.js';
+import type { Status } from './job-list.js';
 import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js';
 import type { JobInfo } from './jobs.js';
 import { type LocalGroup, unknownGroup } from './local-group.js';
@@ -37,9 +38,21 @@ interface SingleJobsOptions extends JobSource {
 
 type IsVisible = (event: { readonly namespace: string }) => boolean;
 
+/** Cancellations of one consumer group that share a commit. */
+interface Cancellations {
+  /** By counter. */
+  readonly ids: Map<number, EventId>;
+  readonly results: Promise<ReadonlyMap<number, JobState | undefined>>;
+}
+
+/** Limits the time for which the outcomes of running jobs wait. */
+const CANCELLATIONS_PER_COMMIT = 64;
+
 /** Finds and cancels any job of a consumer group, on the leader. No call starts a runner. */
 export class SingleJobs {
   private readonly options: SingleJobsOptions;
+  /** By consumer group, the cancellations that await their turn and can take more. */
+  private readonly queued = new Map<string, Cancellations>();
 
   constructor(options: SingleJobsOptions) {
     this.options = options;
@@ -55,21 +68,44 @@ export class SingleJobs {
 
   /** Returns the resulting state, or undefined like {@link get}. */
   async cancel(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
-    const { log, serially, localOf } = this.options;
     // A caller that may not see the job must not delay its outcome either.
     const { state } = (await this.get(name, id, isVisible)) ?? {};
     if (state === undefined || state === 'scheduled' || state === 'cancelled' || state === 'finished') return state;
-    return await serially(async () => {
+    const { ids, results } = this.queued.get(name) ?? this.enqueue(name);
+    ids.set(id.counter, id);
+    if (ids.size === CANCELLATIONS_PER_COMMIT) this.queued.delete(name);
+    return (await results).get(id.counter);
+  }
+
+  private enqueue(name: string): Cancellations {
+    const { log, serially, localOf } = this.options;
+    const ids = new Map<number, EventId>();
+    const results = serially(async () => {
       const { term } = log.group;
-      await log.group.confirmReadIndex();
-      log.group.requireSpace('events');
-      return await localOf(name).withoutOutcomes(id.counter, async () => {
-        const found = await this.find(name, id);
-        if (found === undefined || found.open.length + found.parked.length === 0) return found?.info.state;
-        await this.commitCancellation(term, id, found);
-        return 'cancelled';
+      await log.group.confirmReadIndex().finally(() => {
+        if (this.queued.get(name)?.ids === ids) this.queued.delete(name);
       });
+      log.group.requireSpace('events');
+      return await localOf(name).withoutOutcomes(new Set(ids.keys()), () => this.cancelAll(term, name, ids));
     });
+    this.queued.set(name, { ids, results });
+    return { ids, results };
+  }
+
+  private async cancelAll(term: Term, name: string, ids: Cancellations['ids']): Cancellations['results'] {
+    // A reset during the searches must reject the commit.
+    const { generation } = this.stateOf(name);
+    const results = new Map<number, JobState | undefined>();
+    const unfinished = new Map<EventId, FoundJob>();
+    for (const id of ids.values()) {
+      const found = await this.find(name, id);
+      const isUnfinished = found !== undefined && found.open.length + found.parked.length > 0;
+      if (isUnfinished) unfinished.set(id, found);
+      results.set(id.counter, isUnfinished ? 'cancelled' : found?.info.state);
+    }
+    if (unfinished.size > 0)
+      await this.commitCancellations(term, { ...this.briefStateOf(name), generation }, unfinished);
+    return results;
   }
 
   /** The oldest jobs that have not been delivered yet, as far as a brief search finds them. */
@@ -96,10 +132,22 @@ export class SingleJobs {
     return found.map((event) => infoOf({ ...event, ...event.original }, status));
   }
 
-  private find(name: string, id: EventId): Promise<FoundJob | undefined> {
+  private async find(name: string, id: EventId): Promise<FoundJob | undefined> {
     const state = this.stateOf(name);
     const local = this.options.localOf(name);
-    return findJob(this.options, state, id, () => local.runner?.statusOf(state, id.counter));
+    const statusInMemory = (): Status | undefined => local.runner?.statusOf(state, id.counter);
+    const found = await findJob(this.options, state, id, statusInMemory);
+    const carried = found === undefined ? local.runner?.carriedJob(id.counter) : undefined;
+    const status = carried && statusInMemory();
+    if (status === undefined || carried?.event.id.actor !== id.actor) return found;
+    return { info: infoOf(carried.event, status), open: [carried.key], parked: [] };
+  }
+
+  /** Omits the long lists, whose size depends on the backlog. */
+  private briefStateOf(name: string): ConsumerGroup {
+    const stateAt = this.options.log.group.state.machine.groups.byCounter(name);
+    if (stateAt === undefined) throw unknownGroup(name);
+    return stateAt(0);
   }
 
   private stateOf(name: string): ConsumerGroup {
@@ -108,16 +156,21 @@ export class SingleJobs {
     return state;
   }
 
-  private async commitCancellation(term: Term, id: EventId, { group, open, parked }: FoundJob): Promise<void> {
+  private async commitCancellations(term: Term, group: ConsumerGroup, jobs: Map<EventId, FoundJob>): Promise<void> {
+    const open = [...jobs.values()].flatMap((job) => job.open);
+    const parked = [...jobs.values()].flatMap((job) => job.parked);
     const { log, commit, localOf } = this.options;
     const cancelled = mergeRanges(open.map((counter) => [counter, counter]));
     if (mergeRanges([...(group.cancelled ?? []), ...cancelled]).length > LIMITS.cancelledRanges)
-      throw limitReached(id, `${LIMITS.cancelledRanges} cancelled jobs await their turn; let the consumers catch up`);
+      throw limitReached(`${LIMITS.cancelledRanges} cancelled jobs await their turn; let the consumers catch up`);
     const unparking = parked.length > 0 && (await this.dropping(group, parked));
     if (unparking && mergeRanges([...group.unparked, ...unparking.copies]).length > LIMITS.unparkedRanges)
-      throw limitReached(id, 'too many parked events lie between dropped ones; replay or drop the oldest first');
+      throw limitReached('too many parked events lie between dropped ones; replay or drop the oldest first');
     const progress = { cancelled, ...(unparking && { unparking }) };
-    const { index } = await commit(term, group, progress, { body: cancelMarker(group, id), isOwn: true });
+    const { index } = await commit(term, group, progress, {
+      body: cancelMarkers(group, [...jobs.keys()]),
+      isOwn: true,
+    });
     await log.group.state.reachedByProposal(index);
     const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
     if (generation === group.generation) localOf(group.name).runner?.cancel(cancelled);
@@ -141,6 +194,6 @@ export class SingleJobs {
   }
 }
 
-function limitReached(id: EventId, reason: string): FlotillaError {
-  return new FlotillaError('LIMIT_REACHED', `job ${formatEventId(id)} was not cancelled, because ${reason}`);
+function limitReached(reason: string): FlotillaError {
+  return new FlotillaError('LIMIT_REACHED', `the job was not cancelled, because ${reason}`);
 }

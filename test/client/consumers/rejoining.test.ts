@@ -9,6 +9,7 @@ import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 const GROUP: proto.Group = {
+  ...proto.Group.decode(new Uint8Array(0)),
   paused: false,
   name: 'billing',
   settings: {
@@ -110,6 +111,8 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
     listJobs: unused,
     retryJobs: unused,
     parkJobs: unused,
+    getJob: unused,
+    cancelJob: unused,
     replayMissed: unused,
     dropMissed: unused,
     consume,

@@ -183,3 +183,22 @@ for (const isLinked of [true, false])
     assert.deepEqual(await group.work(await group.join()), [1, 5]);
     assert.deepEqual([await stateOf(group, 1), await stateOf(group, 2)], ['finished', 'cancelled']);
   });
+
+test('concurrent cancellations share their commits', async () => {
+  const group = await TestGroup.create(JOBS);
+  await group.append(jobs(201));
+  const { index } = group.stream.group.tail;
+  await cancel(group, ...consecutive(1, 200));
+  assert.ok(group.stream.group.tail.index - index <= 10);
+  assert.deepEqual([await stateOf(group, 150), await group.work(await group.join())], ['cancelled', [201]]);
+});
+
+test('a running job is found and cancelled after the filter has ceased to select it', async () => {
+  const group = await TestGroup.create(JOBS);
+  await group.append(jobs(1));
+  const consumer = await group.join();
+  await group.update(filterOf('/other'));
+  assert.equal(await stateOf(group, 1), 'running');
+  await cancel(group, 1);
+  await assert.rejects(group.settle(consumer, { acknowledged: [consumer.inbox[0].id] }), { code: 'DELIVERY_EXPIRED' });
+});
