@@ -13,11 +13,6 @@ export function everyInTurn<Item>(items: readonly Item[], step: Step<Item>, from
   return true;
 }
 
-async function continueAfter<Item>(
-  result: Promise<boolean>,
-  items: readonly Item[],
-  step: Step<Item>,
-  next: number,
-): Promise<boolean> {
-  return (await result) && (await everyInTurn(items, step, next));
+function continueAfter<Item>(result: Promise<boolean>, items: readonly Item[], step: Step<Item>, next: number) {
+  return result.then((wantsMore) => wantsMore && everyInTurn(items, step, next));
 }

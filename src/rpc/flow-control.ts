@@ -1,5 +1,5 @@
 import type { EventEmitter } from 'node:events';
-import { WeightedSemaphore } from '../async/index.js';
+import { Wakeup, WeightedSemaphore } from '../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS } from '../base/index.js';
 
 /** Called for each message in order. If it returns a promise, the next message waits until that settles. */
@@ -74,7 +74,7 @@ export class Outgoing<Message> {
   /** The promise shared by all blocked senders. */
   private waiting: Promise<void> | undefined;
   private endWaiting: (error?: Error) => void = () => undefined;
-  private onFlushed: (() => void) | undefined;
+  private readonly emptied = new Wakeup();
 
   /** `hasCapacity` is an extra condition for sending, in addition to the limit on unsent messages. */
   constructor(sink: MessageSink, hasCapacity = () => true) {
@@ -98,10 +98,7 @@ export class Outgoing<Message> {
 
   /** Resolves when all messages are written to the connection, or the stream is broken. */
   async flushed(): Promise<void> {
-    if (this.unsent === 0 || this.broken !== undefined) return;
-    await new Promise<void>((resolve) => {
-      this.onFlushed = resolve;
-    });
+    if (this.unsent > 0 && this.broken === undefined) await this.emptied.wait();
   }
 
   /** Fails blocked and future sends with `error`. */
@@ -109,7 +106,7 @@ export class Outgoing<Message> {
     this.broken ??= error;
     this.waiting = undefined;
     this.endWaiting(this.broken);
-    this.onFlushed?.();
+    this.emptied.wake();
   }
 
   private get canSend(): boolean {
@@ -119,7 +116,7 @@ export class Outgoing<Message> {
   private readonly onWritten = (written?: unknown): void => {
     this.unsent--;
     if (typeof written === 'function') written();
-    if (this.unsent === 0) this.onFlushed?.();
+    if (this.unsent === 0) this.emptied.wake();
     if (this.waiting === undefined || !this.canSend) return;
     this.waiting = undefined;
     this.endWaiting();

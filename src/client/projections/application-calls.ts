@@ -67,17 +67,9 @@ export class ApplicationCalls {
   private limited<Result>(call: () => Result): Promise<Awaited<Result>> {
     return new Promise((resolve, reject) => {
       const result = Promise.resolve(call());
+      const forget = (): void => void this.running.delete(reject);
       this.running.add(reject);
-      result.then(
-        (value) => {
-          this.running.delete(reject);
-          resolve(value);
-        },
-        (error: unknown) => {
-          this.running.delete(reject);
-          reject(error);
-        },
-      );
+      result.then(resolve, reject).then(forget, forget);
       // A call that has already returned keeps its result.
       if (this.isExpired) queueMicrotask(() => this.expire());
     });
