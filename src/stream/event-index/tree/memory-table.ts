@@ -21,60 +21,28 @@ import { addSingleEvent } from '../keys/single-event-keys.js';
 import { addSnapshotKey } from '../keys/snapshot-keys.js';
 import { TagNames } from '../keys/tag-names.js';
 import { addBackReference } from './back-references.js';
-import {
-  compareKeyAt,
-  insertEntry,
-  keyAt,
-  keyEnd,
-  lowerBound,
-  mergeEntries,
-  type SortedEntries,
-  sortEntries,
-} from './entries.js';
+import { compareKeyAt, keyAt, keyEnd } from './entries.js';
+import { EntryLists, type EntryMemory } from './entry-lists.js';
 import { writingEntries } from './flush.js';
 import type { TableContent } from './folder.js';
 import type { RunWriter } from './run-writer.js';
 
 /** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;
-/** Each sorted group of entries is at least this many times as long as the next. */
-const GROUP_RATIO = 32;
-const RECENT_ENTRIES = 256;
 const RESERVED_SHARE = 1.125;
 const POSTINGS_AT_ONCE = 1024;
+const NAMESPACE_KIND = 0x20;
 
-/** Sorted entries of a table. */
-class EntryList implements SortedEntries {
-  readonly bytes: Buffer;
-  readonly rows: number;
-  readonly logIndexOf: SortedEntries['logIndexOf'];
-  /** Where the last search or visit ended. The next one usually starts there. */
-  guess = -1;
-  private readonly starts: ArrayLike<number>;
-
-  constructor(bytes: Buffer, starts: ArrayLike<number>, logIndexOf: EntryList['logIndexOf']) {
-    this.bytes = bytes;
-    this.rows = starts.length;
-    this.starts = starts;
-    this.logIndexOf = logIndexOf;
-  }
-
-  startOf(row: number): number {
-    return this.starts[row] ?? 0;
-  }
-
-  /** Returns the first row at or after a key and log index. */
-  moveTo(key: string, index: number): number {
-    this.guess = lowerBound(this, key, index, this.guess);
-    return this.guess;
-  }
+/** Keys are of the same kind if they have the same first byte, or are both namespaces. Kinds sort like their keys. */
+function kindOf(firstByte: number): number {
+  return Math.min(firstByte, NAMESPACE_KIND);
 }
 
 /**
  * The newest part of an index, held in memory like an LSM tree's memtable. A record is covered once `tail` has reached
- * it. Entries are sorted on demand.
+ * it. Each kind of key is sorted on demand, so a load does not pay for the keys of other queries.
  */
-export class MemoryTable implements IndexPart, KeyCursor, EventSink {
+export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory {
   readonly format: IndexFormat;
   readonly tagNames: TagNames | undefined;
   readonly after: number;
@@ -91,16 +59,11 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   private readonly postings: ByteSink;
   private lastPosting = 0;
   private readonly offsets: number[] = [];
-  /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
-  private readonly groups: Uint32Array[] = [];
-  private groupedCount = 0;
-  /** The next entries after the groups, in the same order. A query that follows a small append inserts them here. */
-  private readonly recent: number[] = [];
-  /** The groups and the recent entries, as of `listedCount` entries. */
-  private lists: readonly EntryList[] = [];
+  /** The first `listedCount` entries, by kind of key. */
+  private readonly kinds: (EntryLists | undefined)[] = [];
   private listedCount = 0;
-  /** The entries and the postings as of the last sort. */
-  private bytes = Buffer.alloc(0);
+  /** The entries and the postings as of the last query. */
+  bytes = Buffer.alloc(0);
   private postingBytes = this.bytes;
 
   /** Starts a table for the records after `tail`. It reserves a little more memory than the table `like` uses. */
@@ -199,8 +162,9 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     return { entries: this.entries.bytes, postings: this.postings.bytes, count: this.postingCount };
   }
 
-  writing(writer: RunWriter): Work<void> {
-    return writingEntries(this.content, this.sort(Number.POSITIVE_INFINITY), writer);
+  *writing(writer: RunWriter): Work<void> {
+    for (const kind of this.byKind())
+      if (kind !== undefined) yield* writingEntries(this.content, kind.group(Number.POSITIVE_INFINITY), writer);
   }
 
   cursor(): KeyCursor {
@@ -208,18 +172,21 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
   }
 
   seek(key: string): string | undefined {
+    const kinds = this.byKind();
     let least: string | undefined;
-    for (const list of this.sorted) {
-      const at = list.moveTo(key, 0);
-      const entry = at < list.rows ? list.startOf(at) : undefined;
-      if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
-        least = keyAt(this.bytes, entry);
-    }
+    for (let kind = kindOf(key.charCodeAt(0) || 0); least === undefined && kind < kinds.length; kind++)
+      for (const list of kinds[kind]?.sorted() ?? []) {
+        const at = list.moveTo(key, 0);
+        const entry = at < list.rows ? list.startOf(at) : undefined;
+        if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
+          least = keyAt(this.bytes, entry);
+      }
     return least;
   }
 
   visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): void {
-    for (const list of backwards ? this.sorted.toReversed() : this.sorted) {
+    const lists = this.byKind()[kindOf(key.charCodeAt(0) || 0)]?.sorted() ?? [];
+    for (const list of backwards ? lists.toReversed() : lists) {
       let at = backwards ? list.moveTo(key, span.to + 1) - 1 : list.moveTo(key, span.from);
       for (; at >= 0 && at < list.rows; at += backwards ? -1 : 1) {
         const entry = list.startOf(at);
@@ -244,38 +211,20 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink {
     return this.bytes.readUInt32LE(keyEnd(this.bytes, entry));
   }
 
-  private readonly logIndexOf = (entry: number): number =>
-    new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
-
-  /** All entries in consecutive sorted lists, oldest first. */
-  private get sorted(): readonly EntryList[] {
-    const { offsets, recent, groupedCount } = this;
-    if (this.listedCount === offsets.length) return this.lists;
-    if (offsets.length - groupedCount > RECENT_ENTRIES) this.sort(GROUP_RATIO);
-    else {
-      this.refreshViews();
-      for (const entry of offsets.slice(groupedCount + recent.length)) insertEntry(this.bytes, recent, entry);
-    }
-    this.listedCount = offsets.length;
-    this.lists = [...this.groups, recent].map((starts) => new EntryList(this.bytes, starts, this.logIndexOf));
-    return this.lists;
+  logIndexOf(entry: number): number {
+    return new ByteSource(this.postingBytes, this.postingStart(entry)).varint();
   }
 
-  /** Sorts the entries that are in no group, and merges them with the groups less than `ratio` times as long. */
-  private sort(ratio: number): Uint32Array {
-    const { groups, offsets, recent } = this;
-    let group: Uint32Array = new Uint32Array(offsets.slice(this.groupedCount + recent.length));
-    this.refreshViews();
-    sortEntries(this.bytes, group);
-    if (recent.length > 0) group = mergeEntries(this.bytes, new Uint32Array(recent.splice(0)), group);
-    for (let older = groups.at(-1); older && older.length < ratio * (group.length + 1); older = groups.at(-1)) {
-      group = mergeEntries(this.bytes, older, group);
-      groups.pop();
+  private byKind(): readonly (EntryLists | undefined)[] {
+    const { offsets, kinds } = this;
+    if (this.listedCount < offsets.length) this.refreshViews();
+    for (const { bytes } = this; this.listedCount < offsets.length; this.listedCount++) {
+      const entry = offsets[this.listedCount] ?? 0;
+      const kind = keyEnd(bytes, entry) === entry + 2 ? 0 : kindOf(bytes[entry + 2] ?? 0);
+      kinds[kind] ??= new EntryLists(this);
+      kinds[kind].unsorted.push(entry);
     }
-    groups.push(group);
-    this.groupedCount = offsets.length;
-    this.listedCount = -1;
-    return group;
+    return kinds;
   }
 
   /** A sink moves to a larger buffer when it is full. */
