@@ -1,4 +1,4 @@
-import { consecutive, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
 import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.js';
 import { eventToProto, failureToProto, fitOnePack, packGathered, type proto, receiptToProto } from '../wire/index.js';
@@ -7,10 +7,7 @@ export function settlementFromProto(
   { requestId, answers, append, cancelCredit }: proto.Settlement,
   batchOf: (append: proto.AppendRequest) => NewBatch,
 ): NumberedSettlement {
-  return { requestId, cancelsCredit: cancelCredit, batch: append && batchOf(append), ...answersFromProto(answers) };
-}
-
-function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettlement, 'requestId' | 'batch'> {
+  const batch = append && batchOf(append);
   const acknowledged: number[] = [];
   const extended: number[] = [];
   const held: number[] = [];
@@ -24,14 +21,18 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
       throw invalidArgument(
         `settlement.answers: exceeds the limit of ${LIMITS.groupMemberEvents} deliveries per consumer`,
       );
-    const ids = consecutive(deliveryId, 1 + more);
-    if (outcome.$case === 'done' || outcome.$case === 'handled') acknowledged.push(...ids);
-    else if (outcome.$case === 'extend') extended.push(...ids);
-    else if (outcome.$case === 'hold') held.push(...ids);
-    else refused.push(...ids.map((id) => nackFromProto(id, outcome)));
+    for (let step = 0; step <= more; step++) {
+      const id = deliveryId + step;
+      if (outcome.$case === 'done' || outcome.$case === 'handled') acknowledged.push(id);
+      else if (outcome.$case === 'extend') extended.push(id);
+      else if (outcome.$case === 'hold') held.push(id);
+      else refused.push(nackFromProto(id, outcome));
+    }
   }
   const isDeferrable = answers.length > 0 && answers.every(({ outcome }) => outcome?.$case === 'handled');
-  return { acknowledged, extended: extended.concat(held), held, refused, ...(isDeferrable && { isDeferrable }) };
+  extended.push(...held);
+  const settlement = { requestId, cancelsCredit: cancelCredit, batch, acknowledged, extended, held, refused };
+  return isDeferrable ? Object.assign(settlement, { isDeferrable }) : settlement;
 }
 
 function nackFromProto(

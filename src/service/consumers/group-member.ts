@@ -279,20 +279,18 @@ export class MemberSession {
     };
   }
 
-  private async settleHere(
+  private settleHere(
     { stream, name, handle }: { readonly stream: Stream; readonly name: string; readonly handle: ConsumerHandle },
-    { requestId: _, batch, response, ...settlement }: NumberedSettlement,
+    settlement: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { admission, caller } = this.options;
-    if (response !== undefined) return await respond({ admission, caller, stream, streamName: name, handle }, response);
-    if (batch === undefined) {
-      await handle.settle(settlement);
-      return undefined;
-    }
+    const { batch, response } = settlement;
+    if (response !== undefined) return respond({ admission, caller, stream, streamName: name, handle }, response);
+    if (batch === undefined) return handle.settle({ ...settlement, batch }).then(() => undefined);
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // An empty stream name here means the consumer group's stream, not the default stream.
-    return await admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
-      const place = await handle.settle({ batch: { receivedBy: caller.via, ...valid }, ...settlement });
+    return admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
+      const place = await handle.settle({ ...settlement, batch: { receivedBy: caller.via, ...valid } });
       return present(place, 'a settlement with a batch has no position');
     }).receipt;
   }
@@ -393,21 +391,30 @@ export class MemberSession {
       if (!(error instanceof FlotillaError)) throw error;
       outcome = error;
     }
-    await this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
+    void this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
   }
 
-  /** Never rejects, because a disconnected consumer needs no response. */
-  private async send(answer: MemberAnswer): Promise<void> {
+  /** Returns a promise if there is backpressure. Never rejects, because a disconnected consumer needs no response. */
+  private send(answer: MemberAnswer): Promise<void> | undefined {
+    let blocked: Promise<void> | undefined;
     try {
-      await this.options.call.answer(answer);
+      blocked = this.options.call.answer(answer)?.catch(this.onSendFailed);
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
-      this.endWith(error);
+      this.onSendFailed(error);
     }
-    if (answer.kind !== 'settled') return;
+    if (answer.kind !== 'settled') return blocked;
+    return blocked?.then(this.onSettlementAnswered) ?? this.onSettlementAnswered();
+  }
+
+  private readonly onSendFailed = (error: unknown): void => {
+    if (!(error instanceof FlotillaError)) throw error;
+    this.endWith(error);
+  };
+
+  private readonly onSettlementAnswered = (): undefined => {
     if (--this.openSettlements === 0 && this.dismissal !== undefined) this.endWith(this.dismissal);
     this.onAnswered();
-  }
+  };
 }
 
 function checkJoin({ consumerName = '', worker, tracksLeases }: JoinRequest): void {

@@ -1,4 +1,4 @@
-import { runSliced } from '../../async/index.js';
+import { andThen, runSliced } from '../../async/index.js';
 import { advanced, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
@@ -41,6 +41,7 @@ export class GroupFeed {
   private readonly filter: GroupFilter;
   private readonly matching: Search;
   private readonly subscription: Subscription;
+  private readonly copier = new EventCopier();
   /** Whether the subscription has the record of the first unread event, instead of an earlier one. */
   private isLocated = false;
   /** Ends the subscription. */
@@ -105,30 +106,43 @@ export class GroupFeed {
 
   /**
    * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
+   * It returns a promise only if it must search the log.
    */
-  async read(terms: GroupFeedOptions): Promise<OpenEvent[]> {
+  read(terms: GroupFeedOptions): OpenEvent[] | Promise<OpenEvent[]> {
     const { subscription } = this;
-    const { group } = this.log;
-    const { firstCounter, index } = firstOf(group);
+    const { firstCounter, index } = firstOf(this.log.group);
     this.skipUnmatched();
     if (this.isAtEnd) {
       this.isLocated = true;
       subscription.passed(logIndex(subscription.last + 1));
       return [];
     }
+    const from = this.isLocated && subscription.next > index ? subscription.next : undefined;
+    const step = from !== undefined && firstCounter <= this.through + 1 ? subscription.peek() : undefined;
+    return step === undefined ? this.readLog(from, terms) : this.collect(terms, (keep) => this.select(step, keep));
+  }
+
+  private async readLog(located: LogIndex | undefined, terms: GroupFeedOptions): Promise<OpenEvent[]> {
+    const { subscription } = this;
+    const { group } = this.log;
+    const { firstCounter } = firstOf(group);
     try {
-      let from: LogIndex | undefined = subscription.next;
-      if (!this.isLocated || from <= index) from = await indexFrom(group, this.through + 1);
+      const from = located ?? (await indexFrom(group, this.through + 1));
       if (from === undefined || firstOf(group).firstCounter > this.through + 1) return [];
-      return await this.readFrom(logIndex(Math.max(from, subscription.next)), terms);
+      const step = from <= subscription.next ? subscription.peek() : undefined;
+      return await this.collect(terms, (keep) =>
+        step === undefined ? this.search(logIndex(Math.max(from, subscription.next)), keep) : this.select(step, keep),
+      );
     } catch (error) {
       if (!isOvertaken(error, group, firstCounter)) throw error;
       return [];
     }
   }
 
-  private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
-    const copier = new EventCopier();
+  private collect(
+    terms: GroupFeedOptions,
+    read: (keep: (event: Event) => void) => ReadEnd | Promise<ReadEnd>,
+  ): OpenEvent[] | Promise<OpenEvent[]> {
     const events: OpenEvent[] = [];
     let bytes = 0;
     let firstLeft: number | undefined;
@@ -137,18 +151,18 @@ export class GroupFeed {
       if (isIn(this.settled, event.id.counter)) terms.onSettled(event);
       else if (bytes >= terms.quota()) firstLeft = event.id.counter;
       else {
-        const open = copier.copy(event);
+        const open = this.copier.copy(event);
         bytes += open.weight;
         events.push(open);
       }
     };
-    const step = from === this.subscription.next ? this.subscription.peek() : undefined;
-    const { next, through } = step === undefined ? await this.search(from, keep) : this.select(step, keep);
-    this.isLocated = firstLeft === undefined;
-    this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
-    if (this.isLocated) this.subscription.passed(next);
-    this.skipUnmatched();
-    return events;
+    return andThen(read(keep), ({ next, through }) => {
+      this.isLocated = firstLeft === undefined;
+      this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
+      if (this.isLocated) this.subscription.passed(next);
+      this.skipUnmatched();
+      return events;
+    });
   }
 
   private async search(from: LogIndex, keep: (event: Event) => void): Promise<ReadEnd> {

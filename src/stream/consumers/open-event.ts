@@ -15,6 +15,7 @@ const TAG_BYTES = 24;
 /** An unloaded event with its lane, history, timer and replicated attempts, excluding strings. */
 const UNLOADED_BYTES = 1024;
 const NO_CONTENT = new ArrayBuffer(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** Small events share a buffer of this size, because an allocation costs more than all other work per event. */
 const SLAB_BYTES = 2048;
@@ -191,29 +192,31 @@ export class OpenEvent {
 
 /** Creates `OpenEvent` objects with copies of their data, because a view would keep the whole read buffer alive. */
 export class EventCopier {
-  private bytes = new Uint8Array(0);
-  private slab = this.bytes.buffer;
+  private bytes = NO_BYTES;
   private used = 0;
   private shared: Shared | undefined;
 
   copy(event: QueuedEvent): OpenEvent {
     const { byteLength } = event.data;
     if (this.used + byteLength > this.bytes.length) {
-      this.slab = new ArrayBuffer(Math.max(SLAB_BYTES, byteLength));
-      this.bytes = new Uint8Array(this.slab);
+      this.bytes = new Uint8Array(Math.max(SLAB_BYTES, byteLength));
       this.used = 0;
     }
     const offset = this.used;
     this.bytes.set(event.data, offset);
     this.used += byteLength;
+    const shared = this.sharedBy(event);
+    // A copier may outlive its events, so it keeps no more than a small slab.
+    if (byteLength > SLAB_BYTES) Object.assign(this, { bytes: NO_BYTES, used: 0, shared: undefined });
     const { deliverAt } = event;
-    if (deliverAt === undefined) return new OpenEvent(event, this.sharedBy(event), offset);
+    if (deliverAt === undefined) return new OpenEvent(event, shared, offset);
     const { id, timestampMs } = event.original ?? event;
-    return new OpenEvent(event, { scheduled: { id, timestampMs, deliverAt }, ...this.sharedBy(event) }, offset);
+    return new OpenEvent(event, { scheduled: { id, timestampMs, deliverAt }, ...shared }, offset);
   }
 
   private sharedBy({ id: { actor }, timestampMs, type, contentType, occurredAt }: Event): Shared {
-    const { shared, slab } = this;
+    const { shared } = this;
+    const slab = this.bytes.buffer;
     const isNeighbour = shared?.slab === slab && shared.actor === actor && shared.timestampMs === timestampMs;
     if (isNeighbour && shared.type === type && shared.contentType === contentType && shared.occurredAt === occurredAt)
       return shared;

@@ -78,7 +78,8 @@ const PASSES_MAX = 256;
 const EAGER_WRITES = 32;
 
 /** Changes that are waiting to be appended to the log. */
-interface Waiting extends Changes {
+interface Waiting {
+  readonly changes: Changes;
   resolve(): void;
   reject(error: unknown): void;
 }
@@ -233,7 +234,7 @@ export class ProgressCommitter {
   }
 
   private enqueue(changes: Changes): Promise<void> {
-    return new Promise((resolve, reject) => void this.waiting.push({ resolve, reject, ...changes }));
+    return new Promise((resolve, reject) => void this.waiting.push({ changes, resolve, reject }));
   }
 
   /** Like {@link commit}, but commits the changes atomically with a batch. */
@@ -260,13 +261,14 @@ export class ProgressCommitter {
     while (this.isDue) {
       if (this.eagerWrites > 0) this.eagerWrites--;
       const written = this.waiting.splice(0);
+      const changes = written.map((each) => each.changes);
       const passed = merged(this.passes);
       const passes = this.passes.length;
-      const { ranges, count, settled } = settlementOf(written);
+      const { ranges, count, settled } = settlementOf(changes);
       this.closed(ranges, count);
       const { position } = this;
       try {
-        await this.append(this.encoded(written, settled, position, passed));
+        await this.append(this.encoded(changes, settled, position, passed));
         this.passes.splice(0, passes);
         this.committed = position;
         for (const { resolve } of written) resolve();
@@ -382,5 +384,5 @@ function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
     if (before?.[1] === first - 1) before[1] = counter;
     else ranges.push([first, counter]);
   }
-  return mergeRanges(ranges);
+  return ranges.length > 1 ? mergeRanges(ranges) : ranges;
 }

@@ -1,3 +1,4 @@
+import { andThen } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
@@ -295,13 +296,12 @@ export class GroupReadAhead {
     return this.replays.hasMore && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
   }
 
-  private async read(): Promise<void> {
-    if (this.replays.hasMore) await this.readReplays();
-    else if (this.deferred.due(this.feed) === undefined) await this.readFeed();
-    else {
-      await this.reload();
-      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) await this.readFeed();
-    }
+  private read(): Promise<void> | void {
+    if (this.replays.hasMore) return this.readReplays();
+    if (this.deferred.due(this.feed) === undefined) return this.readFeed();
+    return this.reload().then(() => {
+      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) return this.readFeed();
+    });
   }
 
   private async readReplays(): Promise<void> {
@@ -310,24 +310,35 @@ export class GroupReadAhead {
       (await this.replays.next()).map(({ event, range, parkedMs }) =>
         Object.assign(copier.copy(event), { copies: range, parkedMs }),
       );
-    this.add(await this.options.memory.reading(read));
+    this.add(await this.options.memory.reading(read()));
     const replayed = this.replays.takeErased();
     if (replayed.length === 0) return;
     this.options.progress.pass({ replayed });
     await this.commit();
   }
 
-  private async readFeed(): Promise<void> {
-    const { memory, lanes, progress } = this.options;
+  private readFeed(): Promise<void> | void {
+    const { memory, lanes } = this.options;
     const { demand, feed, deferred } = this;
-    const settled = new Map<string, number>();
-    const events = await memory.reading(() =>
-      feed.read({
-        quota: () => memory.quota(demand),
-        isDeferred: (event) => deferred.includes(event),
-        onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
-      }),
-    );
+    let settled: Map<string, number> | undefined;
+    const reading = feed.read({
+      quota: () => memory.quota(demand),
+      isDeferred: (event) => deferred.includes(event),
+      onSettled: (event) => {
+        settled ??= new Map();
+        settled.set(lanes.ordering.keyOf(event), event.id.counter);
+      },
+    });
+    return andThen(memory.reading(reading), (events) => {
+      this.cover(events);
+      this.add(events);
+      for (const [key, counter] of settled ?? []) lanes.overtaken(key, counter);
+    });
+  }
+
+  /** Assigns the counters that the feed has passed to the ranges of its events, or to gaps. */
+  private cover(events: readonly OpenEvent[]): void {
+    const { feed, deferred } = this;
     if (deferred.size === 0)
       for (const event of events) {
         event.first = this.covered + 1;
@@ -337,11 +348,9 @@ export class GroupReadAhead {
       // The gaps between these events contain deferred events. A gap must be settled before the cursors of its deferred
       // events advance or are deleted.
       const own = mergeRanges(events.map(({ counter }) => [counter, counter]));
-      progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
+      this.options.progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
       this.covered = feed.through;
     }
-    this.add(events);
-    for (const [key, counter] of settled) lanes.overtaken(key, counter);
   }
 
   private async reload(): Promise<void> {
@@ -352,7 +361,7 @@ export class GroupReadAhead {
       this.skipRemoved();
       const due = this.deferred.due(read);
       if (due === undefined) break;
-      const events = await memory.reading(() => this.deferred.reload(due, read, this.firstCounter));
+      const events = await memory.reading(this.deferred.reload(due, read, this.firstCounter));
       if (this.deferred.nextOf(due.key) === undefined) progress.pass({ cursors: [[due.key, 0]] });
       this.add(events);
     }

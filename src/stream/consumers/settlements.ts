@@ -66,7 +66,8 @@ export class Settlements {
 
   async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
     const { acknowledged, refused, extended, batch } = settlement;
-    const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
+    const isMixed = refused.length + extended.length > 0;
+    const ids = isMixed ? [...acknowledged, ...refused.map(({ id }) => id), ...extended] : acknowledged;
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
     const cancelling = this.options.cancelling();
