@@ -47,6 +47,7 @@ class EventResponses implements Responses<proto.ReadResponse> {
   }
 
   next(): Promise<proto.ReadResponse | undefined> {
+    if (this.call?.state === 'answered') return this.call.next();
     return orPlain(this.call?.next(), () => {
       const { attempt } = this;
       this.call = undefined;

@@ -61,7 +61,10 @@ export async function* resumableRead<Response, Item>(
   }
 }
 
-/** Passes each item of a read to `take`, which can return false to stop. An error that it throws ends the read. */
+/**
+ * Passes each item of a read to `take`, which can return false to stop, or a promise to pause. An error that it throws
+ * ends the read.
+ */
 export async function readEach<Response, Item>(
   context: ClientContext,
   read: ResumableRead<Response, Item>,
@@ -69,8 +72,11 @@ export async function readEach<Response, Item>(
 ): Promise<void> {
   const cursor = new ReadCursor(context, read, undefined);
   try {
-    let item = await cursor.next();
-    while (item !== undefined && take(item) !== false) item = await cursor.next();
+    for (let item = await cursor.next(); item !== undefined; item = await cursor.next()) {
+      const result = take(item);
+      if (result === false) return;
+      if (result instanceof Promise) await result;
+    }
   } finally {
     cursor.close();
   }

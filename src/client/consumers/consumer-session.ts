@@ -46,7 +46,7 @@ type Verb = (typeof VERBS)[number];
 interface Batch {
   readonly ids: number[];
   readonly result: Promise<Failures>;
-  readonly resolve: (failures: Promise<Failures>) => void;
+  readonly resolve: (failures: Failures | Promise<Failures>) => void;
 }
 
 interface Outcome {
@@ -381,7 +381,9 @@ export class ConsumerSession {
   private flush(): void {
     for (const verb of VERBS) {
       const batch = this.batches.get(verb);
-      batch?.resolve(this.sendBatch(verb, batch.ids));
+      if (batch === undefined) continue;
+      const answers = this.answersOf(verb, batch.ids);
+      this.submit({ answers }, (outcome) => batch.resolve(this.failuresOf(verb, batch.ids, outcome)));
     }
     this.batches.clear();
     if (this.declineReasons.size > 0) this.declineReasons.clear();
@@ -389,18 +391,18 @@ export class ConsumerSession {
     if (credit > 0) this.call?.send({ request: undefined, credit });
   }
 
-  private async sendBatch(verb: Verb, ids: readonly number[]): Promise<Failures> {
-    // An old node would redeliver a released event to this consumer, and count another attempt when the session ends.
-    if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') return NO_FAILURES;
-    const { failure, expiredIds = [] } = await this.request({ answers: this.answersOf(verb, ids) });
+  private failuresOf(verb: Verb, ids: readonly number[], outcome: Outcome): Failures | Promise<Failures> {
+    const { failure, expiredIds = [] } = outcome;
     if (failure === undefined) return NO_FAILURES;
     if (this.tracksLeases || ids.length === 1 || failure.code !== 'DELIVERY_EXPIRED')
       return new Map(
         expiredIds.length > 0 ? expiredIds.map((id) => [id, this.expiryOf(id)]) : ids.map((id) => [id, failure]),
       );
     // An old node rejects the whole request if one lease has expired.
-    const each = await Promise.all(ids.map((id) => this.sendBatch(verb, [id])));
-    return new Map(each.flatMap((failures) => [...failures]));
+    const each = ids.map(async (id) => [
+      ...(await this.failuresOf(verb, [id], await this.request({ answers: this.answersOf(verb, [id]) }))),
+    ]);
+    return Promise.all(each).then((failures) => new Map(failures.flat()));
   }
 
   private expiryOf(id: number): FlotillaError {
@@ -427,13 +429,18 @@ export class ConsumerSession {
   }
 
   /** Never rejects. */
-  private request({ answers = [], append, cancelCredit = false }: Partial<proto.Settlement>): Promise<Outcome> {
-    if (this.state !== 'joined' && this.state !== 'stopping') return Promise.resolve({ failure: connectionLost() });
+  private request(settlement: Partial<proto.Settlement>): Promise<Outcome> {
+    return new Promise((resolve) => this.submit(settlement, resolve));
+  }
+
+  private submit(
+    { answers = [], append, cancelCredit = false }: Partial<proto.Settlement>,
+    resolve: PendingRequest['resolve'],
+  ): void {
+    if (this.state !== 'joined' && this.state !== 'stopping') return void resolve({ failure: connectionLost() });
     const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
-    return new Promise((resolve) => {
-      this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
-      this.call?.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
-    });
+    this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
+    this.call?.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
   }
 
   private close(cause: FlotillaError): void {
@@ -472,7 +479,7 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
 /** Encodes consecutive delivery ids as one range, and drops duplicates. */
 function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
   const answers: proto.Answer[] = [];
-  for (const deliveryId of ids.toSorted((left, right) => left - right)) {
+  for (const deliveryId of ids.length > 1 ? ids.toSorted((left, right) => left - right) : ids) {
     const last = answers.at(-1);
     if (last !== undefined && deliveryId <= last.deliveryId + last.more + 1) last.more = deliveryId - last.deliveryId;
     else answers.push({ deliveryId, more: 0, outcome });

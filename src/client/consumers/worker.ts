@@ -226,16 +226,17 @@ export class Worker<Out, In> {
     }
     delivery.isSettled = true;
     const result = job.acknowledgeBatched();
-    if (this.acknowledging?.result !== result) {
-      this.acknowledging = { result, jobs: [], deliveries: [] };
-      void this.confirm(this.acknowledging);
+    if (this.acknowledging?.result === result) {
+      this.acknowledging.jobs.push(job);
+      this.acknowledging.deliveries.push(delivery);
+      return;
     }
-    this.acknowledging.jobs.push(job);
-    this.acknowledging.deliveries.push(delivery);
+    const together = { result, jobs: [job], deliveries: [delivery] };
+    this.acknowledging = together;
+    void result.then((failures) => this.confirm(together, failures));
   }
 
-  private async confirm(together: Acknowledgements<Out, In>): Promise<void> {
-    const failures = await together.result;
+  private confirm(together: Acknowledgements<Out, In>, failures: Failures): void {
     if (this.acknowledging === together) this.acknowledging = undefined;
     if (failures.size === 0) return;
     for (const [at, job] of together.jobs.entries()) {

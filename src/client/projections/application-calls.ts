@@ -10,7 +10,7 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
   }
 }
 
-function failInCallback(error: unknown): never {
+export function failInCallback(error: unknown): never {
   throw new CallbackFailure(error);
 }
 
@@ -51,10 +51,9 @@ export class ApplicationCalls {
    * Like {@link call}, but also fails if the epoch ends during the work, because the aborted signal may have made the
    * work return early.
    */
-  async complete(work: () => unknown): Promise<void> {
-    this.signal.throwIfAborted();
-    await this.limited(work);
-    this.signal.throwIfAborted();
+  complete(work: () => unknown): Promise<void> {
+    this.requireActive();
+    return this.limited(work).then(this.requireActive);
   }
 
   close(reason: unknown): void {
@@ -63,6 +62,8 @@ export class ApplicationCalls {
     this.ended.abort(reason);
     this.expire();
   }
+
+  private readonly requireActive = (): void => this.signal.throwIfAborted();
 
   private limited<Result>(call: () => Result): Promise<Awaited<Result>> {
     return new Promise((resolve, reject) => {

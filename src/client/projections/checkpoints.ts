@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import type { ApplicationCalls } from './application-calls.js';
+import { type ApplicationCalls, failInCallback } from './application-calls.js';
 import { type Lease, Superseded } from './lease.js';
 import { counterOf, type Status } from './projection-info.js';
 import type { CheckpointStore } from './projection-options.js';
@@ -10,7 +10,7 @@ import { isReplaying } from './replay.js';
 export type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
 
 /** Wraps all application code that runs for one batch. */
-export type Around = (run: () => unknown) => unknown;
+export type Around = (run: () => unknown) => Promise<unknown>;
 
 /** The position from which an epoch starts to read. */
 export interface Start {
@@ -32,7 +32,7 @@ export interface Checkpoints<Transaction> {
   verify(): Promise<void>;
 }
 
-const DIRECTLY: Around = (run) => run();
+const DIRECTLY: Around = async (run) => await run();
 
 /** Commits the checkpoint to Flotilla after the work. A crash between the two causes the work to be repeated. */
 export class FlotillaCheckpoints implements Checkpoints<undefined> {
@@ -74,7 +74,7 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
 
   private perform(work: Work<undefined>, around: Around): Promise<unknown> | undefined {
     const { calls } = this;
-    const run = () => work && calls.call(() => around(() => calls.complete(() => work(undefined))));
+    const run = () => work && around(() => calls.complete(() => work(undefined))).catch(failInCallback);
     return this.lease.requireValid()?.then(run) ?? run();
   }
 }

@@ -5,14 +5,14 @@ import type { ClientContext } from '../connection/client-context.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { onAbort } from '../connection/signals.js';
 import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
-import { warn, warnOnce } from '../options/warnings.js';
+import { warnOnce } from '../options/warnings.js';
 import { streamFlag } from '../options/wrong-event.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
-import { traceBatch } from '../tracing/process-span.js';
 import { ApplicationCalls } from './application-calls.js';
 import { BatchDecoder } from './batch-decoder.js';
-import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
+import { BatchSupervisor } from './batch-supervisor.js';
+import { type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
 import { type Batch, ProjectionFeed } from './feed.js';
 import type { Lease } from './lease.js';
 import { acceptsGap, counterOf, findEvent, positionBefore } from './projection-info.js';
@@ -57,6 +57,7 @@ export class Epoch<Out, Transaction> {
   private readonly lease: Lease;
   private readonly calls: ApplicationCalls;
   private readonly checkpoints: Checkpoints<Transaction>;
+  private readonly supervisor: BatchSupervisor;
   private readonly decoder: BatchDecoder<Out>;
   private readonly toHandle: ReturnType<typeof eventsToHandle>;
   /** The namespaces of an untyped instance, if the stored filter can grow beyond them. */
@@ -66,7 +67,7 @@ export class Epoch<Out, Transaction> {
   private isVerifyDue = false;
 
   constructor(run: Run<Out, Transaction>, lease: Lease) {
-    const { checkpoint: store, batchSize = LIMITS.projectionBatchEvents, onProgress } = run.options;
+    const { checkpoint: store, batchSize = LIMITS.projectionBatchEvents, batchTimeoutMs, onProgress } = run.options;
     // Commit every batch if `onProgress` is given, because it reports only committed checkpoints.
     const repeatLimit = onProgress === undefined ? batchSize : 0;
     this.run = run;
@@ -76,6 +77,11 @@ export class Epoch<Out, Transaction> {
     this.ownNamespaces = growFilter && filter && !form.knows ? compileNamespaces(patternsOf(filter)) : undefined;
     this.decoder = new BatchDecoder(form, run.definition.context.stream);
     this.calls = new ApplicationCalls(lease.signal, run.abandon);
+    const { context, name } = run.definition;
+    const onEnded = (sources: readonly Event[]): void => {
+      if (this.feed?.isPaused) setImmediate(() => this.decodeAfter(sources));
+    };
+    this.supervisor = new BatchSupervisor({ context, name, batchTimeoutMs, lease, calls: this.calls, onEnded });
     // Without a store, the transaction type is undefined.
     this.checkpoints = (
       store ? new StoreCheckpoints(lease, this.calls, store) : new FlotillaCheckpoints(lease, this.calls, repeatLimit)
@@ -181,7 +187,8 @@ export class Epoch<Out, Transaction> {
     this.position = start;
     retries.passed(counterOf(start));
     while (!feed.isClosed) {
-      const batch = await feed.next(retries.limit(batchSize));
+      await feed.arrival();
+      const batch = feed.take(retries.limit(batchSize));
       if (batch !== undefined) await this.handle(batch);
       else if (this.isVerifyDue && !feed.isClosed) await checkpoints.verify();
       this.isVerifyDue = false;
@@ -224,7 +231,7 @@ export class Epoch<Out, Transaction> {
       };
       await (events.length === 0
         ? this.checkpoints.advance(position)
-        : this.checkpoints.advance(position, work, this.supervised(sources), events.length));
+        : this.checkpoints.advance(position, work, (run) => this.supervisor.run(sources, run), events.length));
       this.uncommitted = [];
       this.position = position;
       const counter = counterOf(position);
@@ -255,42 +262,6 @@ export class Epoch<Out, Transaction> {
       `the handler of projection "${name}" gets event ${other.id}, which only another release selects; ` +
       'rebuild the projection if it mishandles such events, and call setFilter() after a rollback';
     warnOnce('FLOTILLA_UNSELECTED_EVENTS', message, name);
-  }
-
-  /** Traces a batch, reports it to the leader, and applies the time limits. */
-  private supervised(sources: readonly Event[]): Around {
-    const { lease, calls } = this;
-    const { context, name } = this.run.definition;
-    const { batchTimeoutMs } = this.run.options;
-    const { runningBatches } = context.cluster.security;
-    const firstId = sources[0]?.id ?? '';
-    const what = `the batch of projection "${name}" that starts at event ${firstId}`;
-    const warnOfDelay = (): void =>
-      warn('FLOTILLA_SLOW_BATCH', `${what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`);
-    const expire = (limitMs: number): void => {
-      const error = new FlotillaError('DEADLINE_EXCEEDED', `${what} exceeded the batchTimeoutMs of ${limitMs}`);
-      calls.end(error, Math.min(limitMs, LIMITS.projectionGraceMs));
-    };
-    return async (run) => {
-      lease.batch = { firstId, events: sources.length, startedMs: performance.now() };
-      runningBatches?.add(sources);
-      const timers = [setTimeout(warnOfDelay, LIMITS.projectionSlowBatchMs)];
-      if (batchTimeoutMs !== undefined) timers.push(setTimeout(expire, batchTimeoutMs, batchTimeoutMs));
-      const cancel = (): void => {
-        runningBatches?.delete(sources);
-        for (const timer of timers) clearTimeout(timer);
-      };
-      // Also clean up on abort, because a hung callback never reaches the `finally` block.
-      const unlink = onAbort([calls.signal], cancel);
-      try {
-        return await traceBatch(context.stream, name, sources, run);
-      } finally {
-        unlink();
-        cancel();
-        lease.batch = undefined;
-        if (this.feed?.isPaused) setImmediate(() => this.decodeAfter(sources));
-      }
-    };
   }
 
   /** Uses the wait for a commit. It never overlaps a batch, because an upcast may depend on the handler's effects. */

@@ -1,10 +1,11 @@
 import { setImmediate as turn } from 'node:timers/promises';
+import { Wakeup } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
-import { resumableRead } from '../connection/resumable-read.js';
+import { readEach } from '../connection/resumable-read.js';
 import { steadyTail } from '../connection/steady-tail.js';
 import { dataBytesOf, type Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
@@ -87,8 +88,8 @@ export class ProjectionFeed {
   /** The position after all buffered events. Undefined once a batch has reported it. */
   private position: string | undefined;
   private failure: { readonly error: unknown } | undefined;
-  private wakeTaker: (() => void) | undefined;
-  private wakeReader: (() => void) | undefined;
+  private readonly arrived = new Wakeup();
+  private readonly taken = new Wakeup();
 
   constructor(context: ClientContext, options: FeedOptions) {
     this.batchSize = options.batchSize;
@@ -117,14 +118,25 @@ export class ProjectionFeed {
   }
 
   /**
-   * Takes up to `limit` events. Resolves with undefined if the feed is closed or interrupted. A failure is thrown after
-   * the events that preceded it, unless it reports the end of the epoch.
+   * Waits until {@link take} has a batch, or the feed is closed or interrupted. A failure is thrown after the events
+   * that preceded it, unless it reports the end of the epoch.
    */
-  async next(limit: number): Promise<Batch | undefined> {
+  arrival(): Promise<void> | undefined {
+    if (this.position === undefined) return this.isClosed ? undefined : this.change();
     // Without the responses that have already arrived, the batch would be needlessly small.
-    if (this.position !== undefined && this.isPaused && !this.isFull) await turn();
-    if (this.position === undefined && !this.isClosed) await this.change();
-    return this.position === undefined || this.isClosed ? undefined : this.take(this.position, limit);
+    return this.isPaused && !this.isFull ? turn() : undefined;
+  }
+
+  /** Takes up to `limit` events. */
+  take(limit: number): Batch | undefined {
+    const { position: end } = this;
+    if (end === undefined || this.isClosed) return undefined;
+    const events = this.events.splice(0, limit);
+    const cut = this.events.length > 0 ? events.at(-1) : undefined;
+    for (const event of events) this.bytes -= dataBytesOf(event);
+    if (cut === undefined) this.position = undefined;
+    this.taken.wake();
+    return { events, position: cut?.id ?? end };
   }
 
   peek(limit: number): Event[] {
@@ -132,37 +144,23 @@ export class ProjectionFeed {
   }
 
   interrupt(): void {
-    this.wakeTaker?.();
+    this.arrived.wake();
   }
 
   close(): void {
     this.stop.abort();
-    this.wakeTaker?.();
-    this.wakeReader?.();
+    this.arrived.wake();
+    this.taken.wake();
   }
 
   private change(): Promise<void> {
     if (this.failure !== undefined) throw this.failure.error;
-    return new Promise((resolve) => {
-      this.wakeTaker = resolve;
-    });
-  }
-
-  private take(end: string, limit: number): Batch {
-    const events = this.events.splice(0, limit);
-    const cut = this.events.length > 0 ? events.at(-1) : undefined;
-    for (const event of events) this.bytes -= dataBytesOf(event);
-    if (cut === undefined) this.position = undefined;
-    this.wakeReader?.();
-    return { events, position: cut?.id ?? end };
+    return this.arrived.wait();
   }
 
   private async pause(): Promise<void> {
     this.isPaused = true;
-    while (this.isFull && !this.isClosed)
-      await new Promise<void>((resolve) => {
-        this.wakeReader = resolve;
-      });
+    while (this.isFull && !this.isClosed) await this.taken.wait();
     // Let the batch send its commit or its queries first, so that decoding overlaps the wait for them.
     await turn();
     this.isPaused = false;
@@ -171,20 +169,20 @@ export class ProjectionFeed {
   private async read(context: ClientContext): Promise<void> {
     const { tail } = this;
     try {
-      for await (const events of resumableRead(context, () => tail)) {
+      await readEach(context, tail, (events) => {
         for (const event of events) {
           this.bytes += dataBytesOf(event);
           this.events.push(event);
         }
         if (tail.position !== tail.start) this.position = tail.position;
-        this.wakeTaker?.();
-        if (this.isFull) await this.pause();
-      }
+        this.arrived.wake();
+        return this.isFull ? this.pause() : undefined;
+      });
     } catch (error) {
       this.failure = { error };
       // The change that ended the epoch may have skipped the buffered events.
       if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED') this.position = undefined;
-      this.wakeTaker?.();
+      this.arrived.wake();
     }
   }
 }

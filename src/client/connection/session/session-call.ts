@@ -1,3 +1,4 @@
+import { Wakeup } from '../../../async/index.js';
 import { FlotillaError, LIMITS } from '../../../base/index.js';
 import {
   type CarriedMethod,
@@ -73,7 +74,7 @@ export class RequestCall<Response> extends SessionCall {
   private readonly responses: Uint8Array[] = [];
   private consumedBytes = 0;
   private failure: FlotillaError | undefined;
-  private wake: (() => void) | undefined;
+  private readonly arrived = new Wakeup();
   private releaseSignals: (() => void) | undefined;
 
   /** `windowBytes` is how far the node may send ahead of the reader. */
@@ -84,13 +85,12 @@ export class RequestCall<Response> extends SessionCall {
   }
 
   /** The next response, or undefined at the end. A failure is thrown after the responses that preceded it. */
-  async next(): Promise<Response | undefined> {
-    if (this.responses.length === 0 && this.state !== 'ended')
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
-    if (this.responses.length === 0 && this.failure !== undefined) throw this.failure;
-    return this.buffered();
+  next(): Promise<Response | undefined> {
+    const arrival = this.responses.length === 0 && this.state !== 'ended' ? this.arrived.wait() : Promise.resolve();
+    return arrival.then(() => {
+      if (this.responses.length === 0 && this.failure !== undefined) throw this.failure;
+      return this.buffered();
+    });
   }
 
   /** The next response, if it has arrived. */
@@ -122,18 +122,13 @@ export class RequestCall<Response> extends SessionCall {
 
   onMessage(bytes: Uint8Array): void {
     this.responses.push(this.responses.length < BEHIND_RESPONSES ? bytes : detached(bytes));
-    this.wakeReader();
+    this.arrived.wake();
   }
 
   onEnd(failure: FlotillaError | undefined): void {
     this.failure = failure;
     this.releaseSignals?.();
-    this.wakeReader();
-  }
-
-  private wakeReader(): void {
-    this.wake?.();
-    this.wake = undefined;
+    this.arrived.wake();
   }
 }
 

@@ -1,0 +1,70 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { Alarm } from '../connection/alarm.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { onAbort } from '../connection/signals.js';
+import { warn } from '../options/warnings.js';
+import type { Event } from '../read/event.js';
+import { traceBatch } from '../tracing/process-span.js';
+import type { ApplicationCalls } from './application-calls.js';
+import type { Lease } from './lease.js';
+
+export interface SupervisorOptions {
+  readonly context: ClientContext;
+  readonly name: string;
+  readonly batchTimeoutMs: number | undefined;
+  readonly lease: Lease;
+  readonly calls: ApplicationCalls;
+  /** Called when the application has finished a batch, or failed. */
+  readonly onEnded: (sources: readonly Event[]) => void;
+}
+
+/** Traces the batches of one epoch, reports them to the leader, and applies the time limits. */
+export class BatchSupervisor {
+  private readonly options: SupervisorOptions;
+  private readonly slow = new Alarm(() =>
+    warn('FLOTILLA_SLOW_BATCH', `${this.what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`),
+  );
+  private readonly overdue = new Alarm(() => this.expire());
+
+  constructor(options: SupervisorOptions) {
+    this.options = options;
+    // A hung callback never ends its batch.
+    onAbort([options.calls.signal], () => {
+      options.context.cluster.security.runningBatches?.delete(this);
+      this.slow.close();
+      this.overdue.close();
+    });
+  }
+
+  async run(sources: readonly Event[], work: () => unknown): Promise<unknown> {
+    const { context, name, batchTimeoutMs, lease, calls, onEnded } = this.options;
+    const { runningBatches } = context.cluster.security;
+    const startedMs = performance.now();
+    lease.batch = { firstId: sources[0]?.id ?? '', events: sources.length, startedMs };
+    if (!calls.signal.aborted) {
+      runningBatches?.add(this);
+      this.slow.set(LIMITS.projectionSlowBatchMs, startedMs);
+      if (batchTimeoutMs !== undefined) this.overdue.set(batchTimeoutMs, startedMs);
+    }
+    try {
+      return await traceBatch(context.stream, name, sources, work);
+    } finally {
+      runningBatches?.delete(this);
+      this.slow.clear();
+      this.overdue.clear();
+      lease.batch = undefined;
+      onEnded(sources);
+    }
+  }
+
+  private get what(): string {
+    const { name, lease } = this.options;
+    return `the batch of projection "${name}" that starts at event ${lease.batch?.firstId}`;
+  }
+
+  private expire(): void {
+    const { calls, batchTimeoutMs: limitMs = 0 } = this.options;
+    const error = new FlotillaError('DEADLINE_EXCEEDED', `${this.what} exceeded the batchTimeoutMs of ${limitMs}`);
+    calls.end(error, Math.min(limitMs, LIMITS.projectionGraceMs));
+  }
+}
