@@ -55,7 +55,7 @@ export class JobQueue {
   }
 
   get isIdle(): boolean {
-    return this.running.size === 0 && this.options.long?.isIdle !== false;
+    return this.running.size === 0 && (this.options.long?.size ?? 0) === 0;
   }
 
   joined(session: ConsumerSession): void {
@@ -139,6 +139,14 @@ export class JobQueue {
     this.timerMs = Number.NEGATIVE_INFINITY;
   }
 
+  requestJobs(): void {
+    const { concurrency, long } = this.options;
+    const slots = concurrency + (this.isStalled ? 0 : this.prefetch) - this.running.size;
+    // A long job is renewed and claimed until its answer is confirmed, and a request names a limited number of jobs.
+    const room = long === undefined ? slots : LIMITS.groupMemberEvents - long.size - this.blocked.length;
+    this.session?.want(Math.min(slots, room) - this.waiting.length);
+  }
+
   private proceed(): void {
     const { concurrency } = this.options;
     while (this.running.size < concurrency && !this.isRenewing && !this.isStopping) {
@@ -150,8 +158,7 @@ export class JobQueue {
       if (nowMs - job.confirmedMs > slackMs) void this.renew(job.session);
       else this.startNext(job, nowMs);
     }
-    if (!this.isStopping)
-      this.session?.want(concurrency + (this.isStalled ? 0 : this.prefetch) - this.running.size - this.waiting.length);
+    if (!this.isStopping) this.requestJobs();
     else if (this.session?.tracksLeases === true) for (const job of this.takeUnstarted(() => true)) job.release();
   }
 

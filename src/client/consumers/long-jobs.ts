@@ -10,8 +10,8 @@ import { LongJob, type LongJobOwner } from './long-job.js';
 export interface LongJobsOptions {
   readonly maxRunMs: number;
   readonly clock: JobClock | undefined;
-  /** Called when no job needs its lease any longer. */
-  readonly onIdle: () => void;
+  /** Called when a job is neither running nor being settled any longer. */
+  readonly onRemoved: () => void;
 }
 
 const RENEWALS_PER_LEASE = 10;
@@ -31,7 +31,7 @@ const REAL_CLOCK: JobClock = {
 export class LongJobs implements LongJobOwner {
   readonly clock: JobClock;
   readonly maxRunMs: number;
-  private readonly onIdle: () => void;
+  private readonly onRemoved: () => void;
   private readonly id = randomBytes(16).toString('base64url');
   /** The jobs that have started, and are running or being settled. */
   private readonly jobs = new Set<LongJob>();
@@ -45,12 +45,12 @@ export class LongJobs implements LongJobOwner {
 
   constructor(options: LongJobsOptions) {
     this.maxRunMs = options.maxRunMs;
-    this.onIdle = options.onIdle;
+    this.onRemoved = options.onRemoved;
     this.clock = options.clock ?? REAL_CLOCK;
   }
 
-  get isIdle(): boolean {
-    return this.jobs.size === 0;
+  get size(): number {
+    return this.jobs.size;
   }
 
   /** The leader that sent a delivery may already be deposed, so the delivery itself renews nothing. */
@@ -67,9 +67,8 @@ export class LongJobs implements LongJobOwner {
 
   remove(job: LongJob): void {
     this.jobs.delete(job);
-    if (this.jobs.size > 0) return;
-    this.stopTimer();
-    this.onIdle();
+    if (this.jobs.size === 0) this.stopTimer();
+    this.onRemoved();
   }
 
   /** Call when the join is sent. */

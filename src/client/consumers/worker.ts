@@ -77,8 +77,11 @@ export class Worker<Out, In> {
     this.options = options;
     this.declineWarning = new DeclineWarning(group.context, group.name, this.stopping.signal);
     const clock = group.context.cluster.security.jobClock;
-    this.long =
-      maxRunMs === undefined ? undefined : new LongJobs({ maxRunMs, clock, onIdle: () => this.checkDrained() });
+    const onRemoved = (): void => {
+      this.jobs.requestJobs();
+      this.checkDrained();
+    };
+    this.long = maxRunMs === undefined ? undefined : new LongJobs({ maxRunMs, clock, onRemoved });
     this.jobs = new JobQueue({ concurrency, prefetch, long: this.long, start: (job) => this.start(job) });
   }
 

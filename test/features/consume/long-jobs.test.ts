@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
+import { LIMITS } from '../../../src/base/index.js';
 import { type Delivery, defineEvents } from '../../../src/client/index.js';
 import { aborted, appendJobs, blockEventLoop, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
+import { FIRST_ACTOR } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -195,5 +198,31 @@ test(
       await assert.rejects(client.group('g').run(assert.fail, { maxRunMs }), refusal);
       await assert.rejects(client.group('g').deliveries({ maxRunMs }).next(), refusal);
     }
+  }),
+);
+
+test(
+  'a worker rejoins after more jobs have failed than it may claim',
+  withTestCluster({ nodes: 3 }, async (cluster) => {
+    const { client } = cluster;
+    const count = LIMITS.groupMemberEvents + 200;
+    await appendJobs(client, count);
+    const group = client.group('g', { glob: '/jobs/*', backoffMs: 1 });
+    const { opened, open } = gate();
+    let isDown = true;
+    const handler = async (): Promise<void> => {
+      await opened;
+      if (isDown) throw new Error('the provider is down');
+    };
+    const stop = startWorker(group, handler, { ...LONG, concurrency: 600 });
+    await reaches(group, { inFlight: 600 });
+    // A leader without a majority commits no failure, but fills the slot of each failed job.
+    const followers = [0, 1, 2].map((at) => FIRST_ACTOR + at).filter((node) => node !== cluster.leader());
+    await cluster.kill(followers[0]);
+    await Promise.all([cluster.kill(followers[1]), nextTurn().then(open)]);
+    await cluster.advanceTime(5000);
+    isDown = false;
+    await cluster.restart(followers[0]);
+    await reaches(group, { acknowledged: count }).finally(stop);
   }),
 );
