@@ -49,6 +49,8 @@ export interface ChannelSecurity {
   readonly runningBatches?: Set<object>;
   /** @internal Lets a test cluster move the time of long jobs. */
   readonly jobClock?: JobClock;
+  /** @internal For each worker with `maxRunMs`, a function that ends its stop timeout and waits until it has left. */
+  readonly longWorkers?: Set<() => Promise<void>>;
 }
 
 /** A monotonic clock. */

@@ -3,15 +3,18 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { FlotillaClient, FlotillaError } from '../../src/client/index.js';
+import { LIMITS } from '../../src/base/index.js';
+import { type Delivery, FlotillaClient, FlotillaError } from '../../src/client/index.js';
 import { openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
 import { open, type Store } from '../../src/node/index.js';
+import { aborted, startWorker } from '../cluster/workers/jobs.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { textsOf } from '../support/in-memory.js';
 import { withCluster } from '../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { scaled } from '../support/scale.js';
+import { until } from '../support/until.js';
 
 const scratch = mkdtempSync(join(tmpdir(), 'flotilla-store-'));
 after(() => rmSync(scratch, { recursive: true, force: true }));
@@ -40,6 +43,27 @@ test('two stores are independent, and closing one completes its appends and ends
   await using reopened = await open({ dataDir });
   assert.deepEqual(await textsOf(reopened.client.read()), ['first', 'pending']);
   assert.deepEqual(await textsOf(other.client.read()), ['other']);
+});
+
+test('closing a store returns its long jobs, so they start at once when it is opened again', async () => {
+  const dataDir = newDirectory();
+  const started: Delivery[] = [];
+  const handler = (delivery: Delivery): Promise<void> => {
+    started.push(delivery);
+    return aborted(delivery.signal);
+  };
+  await using store = await open({ dataDir });
+  await write(store, 'job');
+  startWorker(store.client.group('g'), handler, { maxRunMs: 60_000 });
+  await until('the job runs', () => started.length === 1);
+  await store.close();
+  assert.equal(started[0].signal.aborted, true);
+  await using reopened = await open({ dataDir });
+  const openedMs = performance.now();
+  startWorker(reopened.client.group('g'), handler, { stopTimeoutMs: 0 });
+  await until('the job runs again', () => started.length === 2);
+  assert.ok(performance.now() - openedMs < LIMITS.workerLeaseMs / 2);
+  assert.equal(started[1].attempt, 1);
 });
 
 test(

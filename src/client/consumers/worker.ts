@@ -88,11 +88,16 @@ export class Worker<Out, In> {
   /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
   run(): Promise<void> {
     const working = this.work();
-    this.group.context.workers?.add({
-      stop: () => this.stop(),
-      ended: working.catch(() => undefined),
-      hasStopTimeout: this.options.stopTimeoutMs !== undefined,
-    });
+    const { workers, cluster } = this.group.context;
+    const ended = working.catch(() => undefined);
+    workers?.add({ stop: () => this.stop(), ended, hasStopTimeout: this.options.stopTimeoutMs !== undefined });
+    const { longWorkers } = cluster.security;
+    const returnJobs = (): Promise<void> => {
+      this.drained.abort();
+      return ended;
+    };
+    if (this.long !== undefined) longWorkers?.add(returnJobs);
+    void ended.then(() => longWorkers?.delete(returnJobs));
     return working;
   }
 

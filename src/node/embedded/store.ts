@@ -95,7 +95,8 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
 
 function storeOf(node: GuestNode, bindsPort: boolean, emptySelections: ConnectOptions['emptySelections']): Store {
   const { address } = node.supervisor;
-  const clients = new LocalClients(channelOf(node, bindsPort), emptySelections);
+  const longWorkers = new Set<() => Promise<void>>();
+  const clients = new LocalClients({ ...channelOf(node, bindsPort), longWorkers }, emptySelections);
   const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
   const closed = node.released.then(() => {
     if (node.failure === undefined) return;
@@ -104,9 +105,15 @@ function storeOf(node: GuestNode, bindsPort: boolean, emptySelections: ConnectOp
     throw node.failure;
   });
   closed.catch(() => undefined);
+  const shutDown = async (): Promise<void> => {
+    await clients.close();
+    // A handler can outlast its client, and the next leader would wait for its worker.
+    await Promise.all([...longWorkers].map((returnJobs) => returnJobs()));
+    await node.stop();
+  };
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
-    closing ??= clients.close().then(() => node.stop());
+    closing ??= shutDown();
     return closing;
   };
   return {
