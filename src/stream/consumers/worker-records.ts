@@ -81,6 +81,8 @@ export class WorkerRecords {
 
   /** Resolves when the worker is recorded. Call {@link leave} afterwards, even if this fails. */
   enter(id: string, wantedMs: number, hasJobs: boolean): Promise<RecordedWorker> {
+    // Otherwise the first runner would mistake a new record for one of an earlier term, and wait for its worker.
+    if (this.options.group.isEstablishedLeader) this.elected();
     this.sessions.set(id, (this.sessions.get(id) ?? 0) + 1);
     return this.writes.run(async () => {
       const { incarnation } = this.options.group;

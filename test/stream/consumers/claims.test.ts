@@ -81,6 +81,13 @@ test('a new leader removes dead workers without a runner, and a worker that leav
   assert.deepEqual([group.state.workers, group.stream.consumers['groups'].get('a')?.runner], [undefined, undefined]);
 });
 
+test('a new worker that leaves before its first settlement delays no job', async () => {
+  const group = await TestGroup.create(JOBS);
+  await group.append(jobs(1));
+  await group.finish(Promise.resolve((await claim(group, 'brief')).handle.leave()));
+  assert.deepEqual([countersIn(await group.join()), group.state.workers], [[1], undefined]);
+});
+
 test('the number of recorded workers is limited', async (context) => {
   const { recordedWorkers } = LIMITS;
   context.after(() => Object.assign(LIMITS, { recordedWorkers }));
