@@ -3,7 +3,6 @@ import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, GroupSettings } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../base/ports.js';
-import type { OpenEvent } from './open-event.js';
 
 /** An event as a consumer receives it. */
 export interface Delivery {
@@ -38,7 +37,8 @@ export interface WorkerJoined {
 export interface SessionWorker {
   readonly id: string;
   readonly leaseMs: number;
-  readonly claimFor: (open: OpenEvent, deliveryId: number) => string;
+  /** The delivery must be leased. */
+  readonly claimFor: (deliveryId: number) => string;
 }
 
 /** The leader's connection to a consumer. */

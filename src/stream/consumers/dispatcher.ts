@@ -308,7 +308,7 @@ export class DeliveryDispatcher {
       .sort((left, right) => left.counter - right.counter)
       .map((open): Delivery => {
         const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
-        return member.worker ? { claim: member.worker.claimFor(open, delivery.id), ...delivery } : delivery;
+        return member.worker ? { claim: member.worker.claimFor(delivery.id), ...delivery } : delivery;
       });
     this.limiter?.sent(events, member);
     const resume = (): void => {

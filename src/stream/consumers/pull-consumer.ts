@@ -126,7 +126,7 @@ export class PullConsumer {
     this.idleTimer?.cancel();
     this.idleTimer = this.options.clock.after(this.leaseMs, () => {
       if (this.pulls.size > 0) return this.resetIdleTimer(handle);
-      handle.leave();
+      void handle.leave();
       this.options.onLeft();
     });
   }

@@ -1,5 +1,13 @@
 import { CoalescedTask } from '../../async/index.js';
-import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import {
+  type CounterSet,
+  FlotillaError,
+  ignoreFailure,
+  LIMITS,
+  present,
+  type Term,
+  toFlotillaError,
+} from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -317,7 +325,7 @@ export class Runner {
     const member = new ConsumerState(port, ++this.joins, {
       id,
       leaseMs,
-      claimFor: (open, delivery) => claimFor(signer, open, term, delivery),
+      claimFor: (delivery) => claimFor(signer, present(this.leases.get(delivery), 'no such lease'), term, delivery),
     });
     const handle = this.admit(member);
     let isConfirmed = false;

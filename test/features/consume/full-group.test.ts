@@ -29,6 +29,8 @@ test('a worker warns of a full consumer group, and gets an unloaded scheduled jo
     await reaches(group, { acknowledged: 1 });
     assert.deepEqual([seen[1], loads.mock.callCount()], [seen[0], 1]);
     allows.mock.restore();
+    // The real budget calls this when it has memory again.
+    allows.mock.calls.at(-1)?.arguments[1]();
     await client.append([{ namespace: '/other' }]);
     await reaches(group, { acknowledged: 3 });
     await stop();

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
@@ -9,6 +8,7 @@ import { aborted, appendJobs, blockEventLoop, gate, reaches, startWorker } from 
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
 
 const MINUTE_MS = 60_000;
 const LONG = { maxRunMs: 20 * MINUTE_MS };
@@ -174,18 +174,19 @@ test(
 
 test(
   'a handler that blocks the event loop for longer than its lease causes a warning',
-  withTestCluster({}, async ({ client }) => {
+  withTestCluster({}, async ({ client }, context) => {
     await appendJobs(client, 1);
-    const warned = once(process, 'warning');
-    const block = async ({ attempt, signal }: Delivery): Promise<void> => {
-      if (attempt > 1) return;
+    const warnings = captureWarnings(context);
+    let calls = 0;
+    const block = async ({ signal }: Delivery): Promise<void> => {
+      if (++calls > 1) return;
       blockEventLoop(1000);
       await aborted(signal);
     };
     const group = client.group('g', { glob: '/jobs/*', ackTimeoutMs: 400 });
     const stop = startWorker(group, block, { ...LONG, onFailure: undefined });
-    assert.match((await warned)[0].message, /raise maxRunMs, and do not block the event loop/);
     await reaches(group, { acknowledged: 1 });
+    assert.match(warnings.join(), /raise maxRunMs, and do not block the event loop/);
     await stop();
   }),
 );
