@@ -8,6 +8,7 @@ import {
   cheapestOf,
   hasAtMost,
   hasKey,
+  KEYS_AT_ONCE,
   type KeySet,
   linkChoicesOf,
   type QueryPlan,
@@ -44,7 +45,6 @@ interface KeyWalk {
   rangeAt: number;
 }
 
-const KEYS_AT_ONCE = 16;
 /** Examining this many names, or reading this many ids, costs less than counting component keys. */
 const UNCOUNTED = 24;
 /** Reading an event by its id costs about as much as reading this many copies. */

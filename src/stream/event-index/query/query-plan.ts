@@ -151,6 +151,9 @@ export async function cheapestOf(
   return { set: cheapest, cost: least };
 }
 
+/** The number of keys that are examined between two checks of the time slice. */
+export const KEYS_AT_ONCE = 16;
+
 /** Whether the ranges of a set hold at most `keysMax` keys. */
 export async function hasAtMost(
   { ranges }: KeySet,
@@ -160,9 +163,11 @@ export async function hasAtMost(
 ): Promise<boolean> {
   let keys = 0;
   for (const { from, end } of ranges)
-    for (let key = await cursor.seek(from); key !== undefined && key < end; key = await cursor.seek(keyAfter(key))) {
+    for (let key = cursor.seek(from); ; key = cursor.seek(keyAfter(key))) {
+      if (key instanceof Promise) key = await key;
+      if (key === undefined || key >= end) break;
       if (++keys > keysMax) return false;
-      if (slices.isDue) await slices.next();
+      if (keys % KEYS_AT_ONCE === 0 && slices.isDue) await slices.next();
     }
   return true;
 }
