@@ -1,7 +1,7 @@
 // For a block, this is several times faster than zlib's CRC-32.
 import { crc32 } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'snappy';
-import { ByteSink, ByteSource, messageOf } from '../../../base/index.js';
+import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.js';
 import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.js';
 import { IndexFault } from './folder.js';
 
@@ -40,7 +40,7 @@ export function verified(bytes: Uint8Array, seed: number, file: string): Buffer 
   const end = bytes.byteLength - CHECKSUM_BYTES;
   if (end > 0) {
     const content = Buffer.from(bytes.buffer, bytes.byteOffset, end);
-    if (crc32(content, seed) === new ByteSource(bytes, end).uint32()) return content;
+    if (crc32(content, seed) === uint32At(bytes, end)) return content;
   }
   throw new IndexFault('corrupt', `checksum mismatch in ${file}`, { file });
 }
@@ -59,13 +59,15 @@ export class Block implements SortedEntries {
   readonly rows: number;
   /** The block as it is stored, without its checksum. Only set during a sequential read of all leaves of a run. */
   stored: Uint8Array | undefined = undefined;
+  private readonly view: DataView;
   private readonly nextKeyStart: number;
   private readonly trailer: number;
 
   constructor(content: Buffer) {
     this.bytes = content;
-    this.rows = this.uint16(content.byteLength - 2);
-    this.nextKeyStart = content.byteLength - 4 - this.uint16(content.byteLength - 4);
+    this.view = viewOf(content);
+    this.rows = this.view.getUint16(content.byteLength - 2, true);
+    this.nextKeyStart = content.byteLength - 4 - this.view.getUint16(content.byteLength - 4, true);
     this.trailer = this.nextKeyStart - 2 * this.rows;
   }
 
@@ -108,15 +110,11 @@ export class Block implements SortedEntries {
   }
 
   startOf(row: number): number {
-    return this.uint16(this.trailer + 2 * row);
+    return this.view.getUint16(this.trailer + 2 * row, true);
   }
 
   endOf(row: number): number {
     return row + 1 < this.rows ? this.startOf(row + 1) : this.trailer;
-  }
-
-  private uint16(at: number): number {
-    return (this.bytes[at] ?? 0) | ((this.bytes[at + 1] ?? 0) << 8);
   }
 }
 

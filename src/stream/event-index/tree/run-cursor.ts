@@ -19,7 +19,10 @@ interface Tree {
 
 const NO_ROWS = new Block(Buffer.alloc(4));
 
-/** A position among the rows of one file of a run. Its moves return a promise only if they wait for the disk. */
+/**
+ * A position among the rows of one file of a run. Its moves return a promise only if they wait for the disk. They then
+ * continue in a bound method, because a closure would make every call allocate its variables.
+ */
 export class RunCursor implements KeyCursor {
   private readonly tree: Tree;
   private leaf = NO_ROWS;
@@ -40,7 +43,7 @@ export class RunCursor implements KeyCursor {
   visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): Promise<void> | undefined {
     const moving = backwards ? this.moveToLast(key, span.to) : this.moveTo(key, span.from);
     if (moving === undefined) return this.walk(key, span, backwards, visitor);
-    return moving.then(() => this.walk(key, span, backwards, visitor));
+    return moving.then(this.walk.bind(this, key, span, backwards, visitor));
   }
 
   /** Reads only the first and the last row, because each row stores how many events precede it. */
@@ -60,7 +63,7 @@ export class RunCursor implements KeyCursor {
         : this.visitRow(key, row, span, visitor);
       if (!wantsMore) return undefined;
       const stepping = backwards ? this.stepBack(key) : this.stepForward(key);
-      if (stepping !== undefined) return stepping.then(() => this.walk(key, span, backwards, visitor));
+      if (stepping !== undefined) return stepping.then(this.walk.bind(this, key, span, backwards, visitor));
     }
     return undefined;
   }
@@ -145,29 +148,24 @@ export class RunCursor implements KeyCursor {
   private descend(key: string, index: number): Promise<void> | undefined {
     const { height, rootOffset, bytes } = this.tree.entry;
     this.left = undefined;
-    return this.enter(key, index, { offset: rootOffset, count: bytes - rootOffset }, height);
+    return this.enter(key, index, rootOffset, bytes - rootOffset, height);
   }
 
-  private enter(
-    key: string,
-    index: number,
-    child: Pick<Row, 'offset' | 'count'>,
-    height: number,
-  ): Promise<void> | undefined {
-    const { offset, count } = child;
-    const block = offset === this.leafOffset ? this.leaf : this.tree.block(offset, count, height === 0);
-    if (block instanceof Promise) return block.then((loaded) => this.search(key, index, loaded, offset, height));
-    return this.search(key, index, block, offset, height);
+  private enter(key: string, index: number, offset: number, bytes: number, height: number): Promise<void> | undefined {
+    const block = offset === this.leafOffset ? this.leaf : this.tree.block(offset, bytes, height === 0);
+    if (block instanceof Promise) return block.then(this.search.bind(this, key, index, offset, height));
+    return this.search(key, index, offset, height, block);
   }
 
-  private search(key: string, index: number, block: Block, offset: number, height: number): Promise<void> | undefined {
+  private search(key: string, index: number, offset: number, height: number, block: Block): Promise<void> | undefined {
     const found = lowerBound(block, key, index);
     if (height === 0) return this.arrive(block, offset, found);
     // The sought key is greater than all keys of the file.
     if (found === block.rows && block.compareKey(found - 1, key) < 0) return this.arrive(NO_ROWS, -1, 0);
     const at = Math.min(found, block.rows - 1);
     if (at > 0) this.left = { block, at: at - 1 };
-    return this.enter(key, index, block.row(at), height - 1);
+    const child = block.row(at);
+    return this.enter(key, index, child.offset, child.count, height - 1);
   }
 
   private arrive(leaf: Block, offset: number, at: number): undefined {

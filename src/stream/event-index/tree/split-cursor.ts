@@ -1,3 +1,4 @@
+import { andThen, everyInTurn } from '../../../async/index.js';
 import { firstWhere, present } from '../../../base/index.js';
 import type { KeyCursor, KeySummary, PostingVisitor, Span } from '../keys/posting.js';
 import type { FileRange } from './folder.js';
@@ -33,24 +34,12 @@ export class SplitCursor implements KeyCursor {
     return firstKey === undefined || firstKey >= key ? firstKey : this.enter(at).seek(key);
   }
 
-  visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): Promise<void> | undefined {
+  visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): Promise<void> | void {
     const first = this.firstFile(key, span.from);
     const last = this.lastFile(key, span.to, first);
     if (last < first) return undefined;
     if (last === first) return this.enter(first).visit(key, span, backwards, visitor);
-    let wantsMore = true;
-    const watching: PostingVisitor = (posting) => {
-      wantsMore = visitor(posting);
-      return wantsMore;
-    };
-    const visitFrom = (start: number): Promise<void> | undefined => {
-      for (let step = start; wantsMore && step <= last - first; step++) {
-        const visiting = this.enter(backwards ? last - step : first + step).visit(key, span, backwards, watching);
-        if (visiting !== undefined) return visiting.then(() => visitFrom(step + 1));
-      }
-      return undefined;
-    };
-    return visitFrom(0);
+    return visitInTurn(this.files.slice(first, last + 1), key, span, backwards, visitor);
   }
 
   summarize(key: string, span: Span): ReturnType<KeyCursor['summarize']> {
@@ -87,4 +76,14 @@ export class SplitCursor implements KeyCursor {
     this.at = at;
     return this.cursor;
   }
+}
+
+function visitInTurn(files: RunFile[], key: string, span: Span, backwards: boolean, visitor: PostingVisitor) {
+  let wantsMore = true;
+  const watching: PostingVisitor = (posting) => {
+    wantsMore = visitor(posting);
+    return wantsMore;
+  };
+  const visit = (file: RunFile) => andThen(new RunCursor(file).visit(key, span, backwards, watching), () => wantsMore);
+  return andThen(everyInTurn(backwards ? files.reverse() : files, visit), () => undefined);
 }
