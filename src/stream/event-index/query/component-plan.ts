@@ -2,13 +2,15 @@ import type { TimeSlices } from '../../../async/index.js';
 import { globListsOf, type NamespaceFilter } from '../../../event/index.js';
 import { ComponentPattern, type Literal, UNLISTED_COMPONENTS } from '../keys/component-keys.js';
 import { keyAfter, textOf } from '../keys/keys.js';
-import type { KeyCursor, Span } from '../keys/posting.js';
+import { FORMS, type KeyCursor, type Span } from '../keys/posting.js';
 import { namespaceKeyFrom, TEMPLATE_PREFIX } from '../keys/template-keys.js';
 
 /** Keys of one part, and the number of their events in a span. */
 export interface CountedKeys {
   readonly keys: readonly string[];
   readonly events: number;
+  /** An estimate of how many of these events have a copy under the keys, and so need no lookup by id. */
+  readonly copies: number;
 }
 
 export interface CountTerms {
@@ -30,6 +32,8 @@ export class KeyCounter {
   private readonly terms: CountTerms;
   private readonly listed = new Map<string, string[]>();
   private readonly counts = new Map<string, number>();
+  /** The keys whose oldest and newest postings hold copies. */
+  private readonly copied = new Set<string>();
   private examined = 0;
 
   constructor(terms: CountTerms) {
@@ -40,33 +44,39 @@ export class KeyCounter {
   async count(prefix: string, limit: number, accepts?: (key: string) => boolean): Promise<CountedKeys | undefined> {
     const { lead } = this.terms;
     const listed = await this.list(prefix);
-    return (
-      listed &&
-      (await this.countEach(
-        listed.filter((key) => accepts?.(key.slice(lead.length)) !== false),
-        limit,
-      ))
-    );
+    const accepted = listed?.filter((key) => accepts?.(key.slice(lead.length)) !== false);
+    return accepted && (await this.countEach(accepted, limit));
   }
 
   async countEach(keys: readonly string[], limit: number): Promise<CountedKeys | undefined> {
-    const { cursor, span, slices, isWanted } = this.terms;
-    const found = { keys: [] as string[], events: 0 };
+    const { slices, isWanted } = this.terms;
+    const found: string[] = [];
+    let total = 0;
     for (const key of keys) {
       if (isWanted?.(key) === false) continue;
-      const events = this.counts.get(key) ?? (await cursor.summarize(key, span))?.count ?? 0;
-      this.counts.set(key, events);
-      if (events > 0) found.keys.push(key);
-      found.events += events;
-      if (found.events >= limit) return undefined;
+      const events = this.counts.get(key) ?? (await this.countKey(key));
+      if (events > 0) found.push(key);
+      total += events;
+      if (total >= limit) return undefined;
       if (slices.isDue) await slices.next();
     }
-    return found;
+    return this.counted(found);
+  }
+
+  private async countKey(key: string): Promise<number> {
+    const summary = await this.terms.cursor.summarize(key, this.terms.span);
+    if (summary?.oldest.form === FORMS.rows && summary.newest.form === FORMS.rows) this.copied.add(key);
+    this.counts.set(key, summary?.count ?? 0);
+    return summary?.count ?? 0;
   }
 
   unionOf(sets: readonly CountedKeys[]): CountedKeys {
-    const keys = [...new Set(sets.flatMap((set) => set.keys))].sort();
-    return { keys, events: keys.reduce((sum, key) => sum + (this.counts.get(key) ?? 0), 0) };
+    return this.counted([...new Set(sets.flatMap((set) => set.keys))].sort());
+  }
+
+  private counted(keys: readonly string[]): CountedKeys {
+    const add = (sum: number, key: string): number => sum + (this.counts.get(key) ?? 0);
+    return { keys, events: keys.reduce(add, 0), copies: keys.filter((key) => this.copied.has(key)).reduce(add, 0) };
   }
 
   /** Returns undefined if the keys are too many. */

@@ -15,6 +15,8 @@ const POSTINGS_MAX = 1024;
 const KEYS_MAX = 64;
 const ITEMS_MAX = 16;
 const IDS_MAX = 64;
+/** More events than this rarely fit into one response, so a load gives up before it reads their postings. */
+const CANDIDATES_MAX = 512;
 
 /** Limits the buffer that all loads share. */
 const WHOLE_BYTES_MAX = 256 * 1024;
@@ -38,9 +40,10 @@ export function loadRows(view: IndexView, query: Query, terms: LoadTerms): Found
   if (from > to) return joinRows([]);
   const plan = planOf(query);
   if (Math.max(to, linkIndex) > view.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
-  const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
   // A backward search costs more, but it can stop at `afterCounter` without knowing which record holds it.
   const backwards = afterCounter >= terms.firstCounter;
+  const candidates = backwards ? undefined : CANDIDATES_MAX;
+  const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX, candidates };
   const search = { plan, backwards, afterCounter, slices: UNSLICED, withLinks: linkIndex > 0 };
   return andThen(view.postings(search, terms, limits), (window) => {
     if (window?.span.from !== from || window.span.to !== to) return undefined;

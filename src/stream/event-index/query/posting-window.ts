@@ -33,6 +33,8 @@ export interface WindowLimits {
   readonly keys: number;
   /** The number of names that may be examined instead of using component keys. Default: `keys`. */
   readonly names?: number;
+  /** The number of candidates above which component keys count as too many keys. Default: no limit. */
+  readonly candidates?: number | undefined;
 }
 
 /** A pass over the keys of a set. */
@@ -152,8 +154,14 @@ export class PostingWindow {
     if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) return true;
     const first = choice.sets[0];
     if (first?.namespaces === undefined || part.format === 2) return this.addCheapest(part, cursor, choice, lead);
-    const hasFewNames = choice.manyNamesAfter !== part.after && this.tryAdd(first, cursor, UNCOUNTED);
-    return andThen(hasFewNames, (isAdded) => isAdded || this.addManyNames(part, cursor, choice, first, lead));
+    if (choice.manyNamesAfter === part.after) return this.addManyNames(part, cursor, choice, first, lead);
+    const { postings, bytes, firstView } = this;
+    const { length } = postings;
+    return andThen(this.addSet(first, cursor, UNCOUNTED), (hasFewNames) => {
+      if (hasFewNames) return true;
+      Object.assign(this, { postings: postings.slice(0, length), bytes, firstView });
+      return this.addManyNames(part, cursor, choice, first, lead);
+    });
   }
 
   private async addManyNames(
@@ -163,7 +171,7 @@ export class PostingWindow {
     byName: KeySet,
     lead: string,
   ): Promise<boolean> {
-    const { keys, names = keys } = this.limits;
+    const { keys, names = keys, candidates = Number.POSITIVE_INFINITY } = this.limits;
     choice.manyNamesAfter = part.after;
     const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
     if (found === undefined) return await this.addSet(byName, cursor, keys);
@@ -171,8 +179,9 @@ export class PostingWindow {
     // Common components do not show that such a prefix is common too. Only its names or a scan can.
     if (share > COMMON_SHARE && choice.components.hasPartialPrefix) return await this.addSet(byName, cursor, keys);
     // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
-    const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events);
+    const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events - found.copies + found.copies / COPIES_PER_ID);
     const isByName = namesMax > UNCOUNTED && (await hasAtMost(byName, namesMax, cursor, this.query.slices));
+    if (!isByName && this.postings.length + found.events > candidates) return false;
     return await this.addSet(isByName ? byName : setOf(found), cursor, Number.POSITIVE_INFINITY);
   }
 
@@ -200,16 +209,6 @@ export class PostingWindow {
     return components.rarest(counter, components.needsPrefix ? Math.min(limit, keysMax) : limit);
   }
 
-  /** Like {@link addSet}, but adds nothing if the set has too many keys. */
-  private tryAdd(set: KeySet, cursor: KeyCursor, keys: number): boolean | Promise<boolean> {
-    const { postings, bytes, firstView } = this;
-    const { length } = postings;
-    return andThen(this.addSet(set, cursor, keys), (isAdded) => {
-      if (!isAdded) Object.assign(this, { postings: postings.slice(0, length), bytes, firstView });
-      return isAdded;
-    });
-  }
-
   /** Returns false if the set has more than `keys` keys, unless it lists each of them. */
   private addSet(set: KeySet, cursor: KeyCursor, keys: number, shapes?: PartShapes): boolean | Promise<boolean> {
     const range = set.ranges[0];
@@ -221,7 +220,7 @@ export class PostingWindow {
   /** A seek often ends at or beyond the start of the next range, so a namespace subtree costs only one. */
   private addKeys(walk: KeyWalk, first: Found<string>): boolean | Promise<boolean> {
     for (let key = first; ; ) {
-      if (key instanceof Promise) return key.then((found) => this.addKeys(walk, found));
+      if (key instanceof Promise) return key.then(this.addKeys.bind(this, walk));
       const range = walk.set.ranges[walk.rangeAt];
       if (key === undefined || range === undefined) return true;
       if (key >= range.end) walk.rangeAt++;
@@ -236,8 +235,8 @@ export class PostingWindow {
     const { backwards, slices } = this.query;
     const visiting = hasKey(set, key, shapes) ? cursor.visit(key, this.span, backwards, this.add) : undefined;
     const isDue = this.keys % KEYS_AT_ONCE === 0 && slices.isDue;
-    const waiting = isDue ? andThen(visiting, () => slices.next()) : visiting;
-    return andThen(waiting, () => (next === undefined ? undefined : cursor.seek(next)));
+    if (visiting !== undefined || isDue) return seekAfter(visiting, isDue ? slices : undefined, cursor, next);
+    return next === undefined ? undefined : cursor.seek(next);
   }
 
   /** A cursor ends its visit when {@link trim} shortens the span. */
@@ -285,6 +284,12 @@ export class PostingWindow {
     if (this.query.backwards) span.from = Math.max(span.from, index + 1);
     else span.to = Math.min(span.to, index - 1);
   }
+}
+
+async function seekAfter(visiting: unknown, due: TimeSlices | undefined, cursor: KeyCursor, key: string | undefined) {
+  await visiting;
+  await due?.next();
+  return key === undefined ? undefined : await cursor.seek(key);
 }
 
 /** Returns the same list if it is sorted already. `step` is -1 in a backward search. */
