@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
+import { eventFromProto, nonDurableFromProto, type proto, wrapRows } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
@@ -8,7 +8,7 @@ import { CallbackFailure, type ResumableRead } from '../connection/resumable-rea
 import type { RetryOverride } from '../connection/retry-state.js';
 import { spreadResponses } from '../connection/spread-reads.js';
 import { warnIfRejected } from '../options/callbacks.js';
-import { type Event, eventsOfBatches, eventsOfPacks, eventsOfRows, nonDurableEvent, plainEvent } from './event.js';
+import { Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
 
 /**
@@ -138,7 +138,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       case 'batches':
         return this.selectInRange(eventsOfBatches(content.value.batches, this.initialRequest.backwards));
       case 'rows':
-        return this.selectInRange(eventsOfRows(content.value));
+        return this.selectInRange(wrapRows(content.value, Event));
       case 'gathered':
         return this.selectInRange(eventsOfPacks(content.value.gathered));
       default:

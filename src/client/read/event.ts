@@ -19,7 +19,6 @@ import {
   type NonDurableEventJson,
   nonDurableToJson,
   openStoredBatch,
-  RowReader,
 } from '../../wire/index.js';
 import { withJsonForm } from '../options/metadata.js';
 
@@ -46,28 +45,29 @@ const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** An event read from a stream. Its fields are decoded on first access. */
 export class Event {
+  // The fields are only declared, because an initializer would run for every event.
   /** The event's position in the stream, starting at 1. It is 0 for a non-durable event. */
-  readonly counter: number;
+  declare readonly counter: number;
   /** The node that accepted the event from its producer. */
-  readonly actor: number;
+  declare readonly actor: number;
   /**
    * Unix milliseconds, set by the stream's leader. Not monotonic.
    *
    * @deprecated Use `timestamp`.
    */
-  readonly timestampMs: number;
+  declare readonly timestampMs: number;
   /** @internal */
-  readonly source: EventSource;
+  declare readonly source: EventSource;
   /** @internal */
-  readonly position: number;
+  declare readonly position: number;
 
   /** @internal */
   constructor(source: EventSource, position: number, eventCounter: number, actor: number, timestampMs: number) {
-    this.source = source;
-    this.position = position;
     this.counter = eventCounter;
     this.actor = actor;
     this.timestampMs = timestampMs;
+    this.source = source;
+    this.position = position;
   }
 
   /** The 25-digit id, which can be used to resume a read. Empty for a non-durable event. */
@@ -251,11 +251,6 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
     }
   }
   return events;
-}
-
-/** Throws DATA_LOSS if the rows are malformed. */
-export function eventsOfRows(bytes: Uint8Array): Event[] {
-  return RowReader.map(bytes, (reader, position, at, actor, timeMs) => new Event(reader, position, at, actor, timeMs));
 }
 
 /** Decodes packs, in which a node has combined events from several batches. */

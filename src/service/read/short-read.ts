@@ -1,4 +1,4 @@
-import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, splitRows } from '../../wire/index.js';
+import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, rowsOf } from '../../wire/index.js';
 import type { ReadPart, ReadPlan } from './read-request.js';
 
 /**
@@ -16,9 +16,7 @@ export function mayBeShort(plan: ReadPlan): boolean {
 }
 
 export function firstRows(rows: EventRows, limit: number): EventRows {
-  if (rows.count <= limit) return rows;
-  const bytes = Buffer.from(rows.bytes.buffer, rows.bytes.byteOffset, rows.bytes.byteLength);
-  return joinRows(splitRows({ bytes, start: 0, end: bytes.byteLength }, '').slice(0, limit));
+  return rows.count <= limit ? rows : joinRows(rowsOf(rows.bytes).slice(0, limit));
 }
 
 /** Converts rows to the cheapest form that the reader accepts. There must be at least one. */

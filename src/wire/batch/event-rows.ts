@@ -211,6 +211,16 @@ export function splitRows(
   return rows;
 }
 
+/** Like {@link splitRows}, for a whole `EventRows.bytes`. */
+export function rowsOf({ buffer, byteOffset, byteLength }: Uint8Array): EventRow[] {
+  return splitRows({ bytes: Buffer.from(buffer, byteOffset, byteLength), start: 0, end: byteLength }, '');
+}
+
+/** Decodes a verified `EventRows.bytes`. The events' data are views of it. */
+export function eventsInRows(bytes: Uint8Array): Event[] {
+  return rowsOf(bytes).map(eventOfRow);
+}
+
 /** Reads `count` verified rows up to the id of the last one, and stores the lowest and the highest id in `bounds`. */
 export function readRowBounds(
   source: ByteSource,

@@ -1,4 +1,4 @@
-import { type ActorId, ByteSource, type Counter, FlotillaError, present } from '../../base/index.js';
+import { ByteSource, FlotillaError } from '../../base/index.js';
 import type { Event, EventId } from '../../event/index.js';
 import { type Attributes, eventWith, NAMESPACE, readAttributes, readText } from './event-rows.js';
 
@@ -35,93 +35,76 @@ export abstract class AttributeReader {
   }
 }
 
-interface LocatedRow {
-  readonly namespace: string;
-  readonly attributesStart: number;
-  readonly dataStart: number;
-  readonly end: number;
-  attributes: Attributes | undefined;
-}
+/** Reads the fields of one row lazily. They are only declared, because an initializer would run for every event. */
+class RowReader extends AttributeReader {
+  declare private readonly bytes: Buffer;
+  declare private readonly namespace: string;
+  declare private readonly attributesStart: number;
+  declare private readonly dataStart: number;
+  declare private readonly end: number;
+  declare private attributes: Attributes | undefined;
 
-type Wrap<Item> = (reader: RowReader, position: number, counter: Counter, actor: ActorId, timestampMs: number) => Item;
-
-/** Reads the events of `EventRows.bytes` lazily, by zero-based position. Throws DATA_LOSS if they are malformed. */
-export class RowReader extends AttributeReader {
-  private readonly bytes: Buffer;
-  private readonly rows: LocatedRow[] = [];
-
-  private constructor({ buffer, byteOffset, byteLength }: Uint8Array) {
+  /** Moves the source from the row's attributes to its end. */
+  constructor(bytes: Buffer, namespace: string, source: ByteSource) {
     super();
-    this.bytes = Buffer.from(buffer, byteOffset, byteLength);
+    this.bytes = bytes;
+    this.namespace = namespace;
+    this.attributesStart = source.position;
+    source.skip(source.varint());
+    this.dataStart = source.skip(source.varint());
+    this.end = source.position;
+    this.attributes = undefined;
   }
 
-  /** Locates the rows, and returns the result of `wrap` for each. */
-  static map<Item>(encoded: Uint8Array, wrap: Wrap<Item>): Item[] {
-    const reader = new RowReader(encoded);
-    const { bytes, rows } = reader;
-    const items: Item[] = [];
-    let namespace = '';
-    try {
-      for (const source = new ByteSource(bytes); source.position < bytes.length; ) {
-        const counter = source.varint() as Counter;
-        if (counter === NAMESPACE) {
-          namespace = readText(bytes, source);
-          continue;
-        }
-        const actor = source.varint() as ActorId;
-        const timestampMs = source.varint();
-        const attributesStart = source.position;
-        source.skip(source.varint());
-        const dataStart = source.skip(source.varint());
-        rows.push({ namespace, attributesStart, dataStart, end: source.position, attributes: undefined });
-        items.push(wrap(reader, items.length, counter, actor, timestampMs));
-      }
-    } catch (cause) {
-      throw malformedRow(items.length, cause);
-    }
-    return items;
+  namespaceOf(): string {
+    return this.namespace;
   }
 
-  namespaceOf(position: number): string {
-    return this.rowAt(position).namespace;
+  textOf(): string {
+    return this.bytes.toString(undefined, this.dataStart, this.end);
   }
 
-  textOf(position: number): string {
-    const { dataStart, end } = this.rowAt(position);
-    return this.bytes.toString(undefined, dataStart, end);
-  }
-
-  dataOf(position: number): Uint8Array {
-    const { dataStart, end } = this.rowAt(position);
-    return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + dataStart, end - dataStart);
+  dataOf(): Uint8Array {
+    return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.dataStart, this.end - this.dataStart);
   }
 
   eventAt(position: number, id: EventId, timestampMs: number): Event {
-    return eventWith(id, timestampMs, this.namespaceOf(position), this.attributesAt(position), this.dataOf(position));
+    return eventWith(id, timestampMs, this.namespace, this.attributesAt(position), this.dataOf());
   }
 
   protected attributesAt(position: number): Attributes {
-    return this.rows[position]?.attributes ?? this.decodeAttributes(position);
-  }
-
-  private decodeAttributes(position: number): Attributes {
-    const row = this.rowAt(position);
     try {
-      row.attributes = readAttributes(this.bytes, new ByteSource(this.bytes, row.attributesStart));
+      this.attributes ??= readAttributes(this.bytes, new ByteSource(this.bytes, this.attributesStart));
+      return this.attributes;
     } catch (cause) {
       throw malformedRow(position, cause);
     }
-    return row.attributes;
-  }
-
-  private rowAt(position: number): LocatedRow {
-    return present(this.rows[position], 'row position out of range');
   }
 }
 
-/** Decodes `EventRows.bytes`. The events' data are views of them. Throws DATA_LOSS if they are malformed. */
-export function eventsInRows(bytes: Uint8Array): Event[] {
-  return RowReader.map(bytes, (reader, at, counter, actor, timeMs) => reader.eventAt(at, { counter, actor }, timeMs));
+/** Locates the rows of `EventRows.bytes`, and wraps each in an item. Throws DATA_LOSS if they are malformed. */
+export function wrapRows<Item>(
+  { buffer, byteOffset, byteLength }: Uint8Array,
+  wrapper: new (reader: RowReader, position: number, counter: number, actor: number, timestampMs: number) => Item,
+): Item[] {
+  const bytes = Buffer.from(buffer, byteOffset, byteLength);
+  const items: Item[] = [];
+  let namespace = '';
+  try {
+    for (const source = new ByteSource(bytes); source.position < byteLength; ) {
+      const counter = source.varint();
+      if (counter === NAMESPACE) {
+        namespace = readText(bytes, source);
+        continue;
+      }
+      const actor = source.varint();
+      const timestampMs = source.varint();
+      items.push(new wrapper(new RowReader(bytes, namespace, source), items.length, counter, actor, timestampMs));
+    }
+  } catch (cause) {
+    throw malformedRow(items.length, cause);
+  }
+  return items;
 }
 
 function malformedRow(position: number, cause: unknown): FlotillaError {
