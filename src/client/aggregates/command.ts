@@ -266,9 +266,9 @@ export class Command<In> {
   }
 
   /** A signal can have any deadline, and a command with a position would fail if it let a rival go first. */
-  private get spareMs(): number {
+  private get dueMs(): number {
     if (this.options.signal !== undefined || this.options.expectPosition !== undefined) return 0;
-    return (this.delivery?.origin.dueMs ?? Number.POSITIVE_INFINITY) - performance.now();
+    return this.delivery?.origin.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
   /** `own` are the events without the default metadata. */
@@ -279,10 +279,8 @@ export class Command<In> {
   ): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
     this.contender.decided();
-    const conditions = this.contender.withTurn(
-      this.loads.map(({ condition }) => condition),
-      this.spareMs,
-    );
+    const turn = this.contender.turnTerms(this.dueMs);
+    const conditions = this.loads.map((load, at) => load.condition(at === 0 ? turn : undefined));
     if (this.delivery === undefined) {
       const terms = ignoringDefaults({ conditions, idempotencyKey: idempotencyKey ?? '' }, own, this.defaults);
       return this.target.producer.appendChecked(events, terms, signal);

@@ -94,22 +94,22 @@ export class Contender {
   }
 
   /**
-   * Adds to an attempt's conditions how long it can wait for the turns of others, and a request for its own turn if one
-   * is due. `spareMs` is the time until any deadline besides the client's timeout.
+   * Returns how long an attempt can wait for the turns of others, and a request for its own turn if one is due.
+   * `dueMs` is any deadline besides the client's timeout.
    */
-  withTurn(conditions: ConditionTerms[], spareMs: number): ConditionTerms[] {
-    const elapsedMs = this.context.timeoutMs - this.remainingMs;
+  turnTerms(dueMs: number): ConditionTerms['turn'] {
+    const nowMs = performance.now();
+    const elapsedMs = this.context.timeoutMs - Math.max(0, this.deadlineMs - nowMs);
     // A deadline that passes while the leader holds the append would leave its outcome unknown.
-    const budgetMs = Math.min(this.context.timeoutMs * BACKOFF_SHARE - elapsedMs, spareMs * BACKOFF_SHARE);
+    const budgetMs = Math.min(this.context.timeoutMs * BACKOFF_SHARE - elapsedMs, (dueMs - nowMs) * BACKOFF_SHARE);
     const patienceMs = budgetMs > 0 ? Math.floor(Math.min(budgetMs, LIMITS.commandTurnMs)) : 0;
-    const attemptMs = performance.now() - this.attemptedMs;
+    const attemptMs = nowMs - this.attemptedMs;
     const isDue = this.conflicts > 0 && elapsedMs >= RESERVATION.afterMs && attemptMs < LIMITS.commandTurnMs;
     if (isDue) this.reservationId ||= Math.ceil(Math.random() * 0xffff_ffff);
     // After the last turn, the id only identifies its holder.
     const mayReserve = isDue && this.reservations < RESERVATION.max;
     const durationMs = mayReserve ? Math.ceil(2 * attemptMs) + RESERVATION.slackMs : 0;
-    const turn = { commandId: this.reservationId, durationMs, patienceMs };
-    return conditions.map((terms, at) => (at === 0 ? { turn, ...terms } : terms));
+    return { commandId: this.reservationId, durationMs, patienceMs };
   }
 
   /**

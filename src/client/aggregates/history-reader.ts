@@ -171,12 +171,12 @@ export class HistoryReader<State> {
     return extended(earlier, added, read.endId);
   }
 
-  private fullRead({ filter, key }: Selector, reading: Reading, replay: Replay<State>, mayWait: boolean): EventRead {
+  private fullRead(selector: Selector, reading: Reading, replay: Replay<State>, mayWait: boolean): EventRead {
     const { context, snapshots } = this;
-    const request = requestForAll(context.stream, filter, reading.consistency);
+    const request = requestForAll(context.stream, selector.filter, reading.consistency);
     if (reading.endAt !== undefined) request.endAt = reading.endAt;
     else if (snapshots !== undefined && reading.occurredBeforeMs === undefined)
-      return new SnapshotRead(context, reading, request, { snapshots, replay, selectorKey: key, mayWait });
+      return new SnapshotRead(context, reading, request, { snapshots, replay, selectorKey: selector.key, mayWait });
     return new EventRead(context, reading, request);
   }
 

@@ -68,7 +68,7 @@ export class AggregateLoad<State> {
   }
 
   /** The condition that holds as long as the aggregate is unchanged. */
-  get condition(): ConditionTerms {
+  condition(turn: ConditionTerms['turn']): ConditionTerms {
     const { history } = this;
     const after = afterIdOf(history);
     const oldest = this.reader.fold.history === 'complete' ? 1 : oldestOf(history);
@@ -79,6 +79,7 @@ export class AggregateLoad<State> {
       types,
       tags,
       anyOf,
+      turn,
       after: after === undefined ? undefined : parseEventId(after, 'after'),
       erasureGeneration: history.erasureGeneration,
       // Only a cached history needs the retention check, because a read detects removed events itself.

@@ -75,10 +75,11 @@ export function checkNewEvents(
   events: readonly NewEvent[],
   isSelected: IsSelected,
 ): void {
-  for (const [at, { newEventsCheck }] of models.entries()) {
-    if (newEventsCheck === undefined || models.findIndex((each) => each.newEventsCheck === newEventsCheck) < at)
-      continue;
+  for (const model of models) {
+    const { newEventsCheck } = model;
+    if (newEventsCheck === undefined) continue;
     const sharing = models.filter((each) => each.newEventsCheck === newEventsCheck);
+    if (sharing[0] !== model) continue;
     newEventsCheck.check(
       events,
       sharing.flatMap(({ checkedFilter }) => checkedFilter ?? []),
