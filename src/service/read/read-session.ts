@@ -42,7 +42,6 @@ export class ReadSession {
     const { plan, stream, reader, sink } = this.parts;
     reader.patience = 'forward';
     reader.maxWaitMs = this.buildWait.startWaitMs;
-    if (reader.isDue) await reader.next();
     if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
@@ -73,7 +72,7 @@ export class ReadSession {
     if (targets !== undefined) started.targets = targets;
     // A read cannot be forwarded after its first response.
     reader.patience = plan.tail ? undefined : 'briefly';
-    if (selection === undefined || this.buildWait.waitsOnceStarted()) reader.maxWaitMs = Number.POSITIVE_INFINITY;
+    if (selection === undefined) reader.maxWaitMs = Number.POSITIVE_INFINITY;
     const sending = sink.send(started);
     if (sending !== undefined) await sending;
     const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
@@ -153,6 +152,7 @@ export class ReadSession {
   }
 
   private sendSteps(range: ReadRange, latest?: LatestEvents): Promise<void> {
+    if (this.buildWait.waitsOnceStarted()) this.parts.reader.maxWaitMs = Number.POSITIVE_INFINITY;
     return new StepwiseRead(this.parts).run(range, latest);
   }
 
