@@ -29,7 +29,14 @@ export { PurgeProof } from './erasure/purge-proof.js';
 export { asRestored, countBlanks, findingBlanks, purgeRecord, purgingRecord } from './erasure/purged-record.js';
 export type { PurgeProgress } from './erasure/purger.js';
 export { mayQuoteEvents } from './erasure/quoting-records.js';
-export { FORWARDABLE, IndexNotReady, lacksIndex, needsIndex, type Search } from './event-index/index.js';
+export {
+  type CopiedMatches,
+  FORWARDABLE,
+  IndexNotReady,
+  lacksIndex,
+  needsIndex,
+  type Search,
+} from './event-index/index.js';
 export type { SaveOutcome } from './lookup/aggregate-snapshots.js';
 export type { Descendant } from './lookup/descendant-search.js';
 export type { Ancestor } from './lookup/descendants.js';

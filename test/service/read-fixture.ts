@@ -4,7 +4,7 @@ import { planRead, type ReadRequest } from '../../src/service/read/read-request.
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
 import type { Stream } from '../../src/stream/index.js';
-import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
+import { eventsInRows, eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** An event in the reference model, which is a plain array of all events. */
@@ -97,6 +97,7 @@ export async function readWith(
 
 export function eventsIn(part: ReadPart, backwards: boolean): { counter: number; timestampMs: number }[] {
   if (part.kind === 'events') return part.events.map(({ id, timestampMs }) => ({ counter: id.counter, timestampMs }));
+  if (part.kind === 'rows') return eventsIn({ kind: 'events', events: eventsInRows(part.rows) }, false);
   if (part.kind === 'gathered')
     return eventsIn(
       { kind: 'events', events: part.gathered.flatMap((bytes) => GatheredEvents.open(bytes).toEvents()) },

@@ -44,6 +44,7 @@ const asks = fc.record({
   limit: fc.constantFrom(0, 0, 1, 3, 10),
   last: fc.constantFrom(0, 0, 1, 2, 7),
   packed: fc.boolean(),
+  rows: fc.boolean(),
 });
 type Ask = typeof asks extends fc.Arbitrary<infer T> ? T : never;
 
@@ -82,6 +83,7 @@ function translate(ask: Ask, events: readonly ModelEvent[]): { request: Partial<
     limit: ask.limit,
     last,
     packed: ask.packed,
+    rows: ask.rows,
   };
 
   const selects = referenceFilter({ globs });

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
 import { compileQuery } from '../../src/event/index.js';
 import type { ReadPart, ReadRequest } from '../../src/service/read/read-request.js';
 import { compileErasureSelector, eventsInRows, packBody } from '../../src/wire/index.js';
+import { filled } from '../stream/event-index/filled-stream.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
 import { readWith, streamOf } from './read-fixture.js';
@@ -45,6 +47,31 @@ test('a small read returns the stored rows, or the same events in the form that 
   void stream.submit(packBody([large]));
   await cluster.settle();
   assert.deepEqual((await read({ rows: true })).counters, [...expected, events.length + 1]);
+});
+
+test('a result that is too large for a load is also sent as rows, within the bounds of the read', async () => {
+  const data = Buffer.alloc(400);
+  const eventAt = (at: number) => ({ namespace: `/orders/${at}/${at % 25 === 0 ? 'refunded' : 'paid'}`, data });
+  const { stream } = await filled(eventAt, 2 ** 22, 15_000);
+  const all = Array.from({ length: 600 }, (_, at) => 25 * at + 1);
+  const filter = { globs: ['/orders/*/refunded'] };
+  const requests: [Partial<ReadRequest>, number[]][] = [
+    [{}, all],
+    [{ limit: 450 }, all.slice(0, 450)],
+    [{ startAfter: '26.1', endBefore: '14976.1' }, all.slice(2, -1)],
+    [{ last: 3 }, all.slice(-3)],
+  ];
+  for (const [request, expected] of requests) {
+    const { counters, parts } = await readWith(stream, { filter, rows: true, packed: true, ...request });
+    assert.deepEqual(counters, expected);
+    for (const part of parts.slice(1))
+      assert.ok(part.kind === 'rows' && part.rows.byteLength < 1.1 * LIMITS.readResponseBytes, part.kind);
+  }
+  // The rows that wait for a stalled reader are dropped and read again.
+  let checks = 0;
+  const whenOpen = () => (++checks === 2 ? sleep(2 * LIMITS.readStallMs) : undefined);
+  assert.deepEqual((await readWith(stream, { filter, rows: true }, [], undefined, undefined, whenOpen)).counters, all);
+  assert.ok(checks > 2);
 });
 
 test("a read spread to a replica waits until the client's last known counter is committed there", async () => {

@@ -3,9 +3,11 @@ import { ignoreFailure, LIMITS } from '../../base/index.js';
 import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import {
   type EncodedEvents,
+  type EventRow,
   eventsIn,
   fitOnePack,
   GatheredEvents,
+  joinRows,
   openingStoredBatch,
   packGathered,
   positionsOf,
@@ -127,6 +129,16 @@ export class ReadChunks {
     }
   }
 
+  /** Like {@link addSingly}, for a reader that accepts rows. Requires that nothing is collected. */
+  async addRows(rows: readonly EventRow[]): Promise<void> {
+    for (const row of rows) {
+      if (this.isDone) return;
+      this.collected.rows.push(row);
+      this.added(1, row.end - row.start + row.namespace.length, row.counter);
+      if (this.isFull) await this.deliver();
+    }
+  }
+
   private async addEvents(batch: StoredBatch, selection: Selection): Promise<void> {
     const reader = await runSliced(this.slices, openingStoredBatch(batch));
     const positions = positionsOf(selection, batch.header.count);
@@ -149,7 +161,7 @@ export class ReadChunks {
 
   /** Sends the collected events. Returns a promise if there is backpressure. */
   flush(): Promise<void> | undefined {
-    const { batches, encoded, mayPack, events, bytes, count } = this.collected;
+    const { batches, rows, encoded, mayPack, events, bytes, count } = this.collected;
     if (count === 0) return undefined;
     this.collected = nothing();
     this.sentCounter = this.lastCounter;
@@ -157,6 +169,7 @@ export class ReadChunks {
     // Each message holds only one kind of content.
     if (encoded !== undefined) return this.sendEncoded(encoded);
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
+    if (rows.length > 0) return this.sink.send({ kind: 'rows', rows: joinRows(rows).bytes });
     if (mayPack && this.canPack(events)) return this.sink.send({ kind: 'gathered', gathered: [packGathered(events)] });
     return this.sink.send({ kind: 'events', events });
   }
@@ -211,6 +224,7 @@ export class ReadChunks {
 /** Returns an empty send buffer. `bytes` counts the data, and `messageBytes` also includes the overhead. */
 function nothing(): {
   readonly batches: Uint8Array[];
+  readonly rows: EventRow[];
   encoded: EncodedEvents | undefined;
   mayPack: boolean;
   readonly events: Event[];
@@ -218,7 +232,7 @@ function nothing(): {
   messageBytes: number;
   count: number;
 } {
-  return { batches: [], encoded: undefined, mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
+  return { batches: [], rows: [], encoded: undefined, mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
 }
 
 export async function whileNotStalled(taken: Promise<void>): Promise<void> {

@@ -1,6 +1,6 @@
 import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import type { LogMatches } from '../../stream/index.js';
+import type { CopiedMatches, LogMatches } from '../../stream/index.js';
 import { plainSizeOf, type ScanResult, type ScanTask } from '../../wire/index.js';
 import { CallerShares } from '../auth/caller-shares.js';
 
@@ -229,7 +229,8 @@ function resize(budget: WeightedSemaphore, from: number, to: number): void {
 }
 
 /** The memory that the result of a step takes. */
-export function memoryOf(found: LogMatches): number {
+export function memoryOf(found: LogMatches | CopiedMatches): number {
+  if (found.kind === 'rows') return found.bytes + found.rows.length * LIMITS.parsedOverheadBytes;
   if (found.kind === 'events') return found.bytes + found.events.length * LIMITS.parsedOverheadBytes;
   return found.records.reduce((sum, record) => sum + plainSizeOf(record) + LIMITS.parsedOverheadBytes, 0);
 }

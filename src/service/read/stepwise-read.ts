@@ -1,7 +1,7 @@
 import { runSliced } from '../../async/index.js';
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import type { LogMatches, Search, Stream } from '../../stream/index.js';
+import type { CopiedMatches, LogMatches, Search, Stream } from '../../stream/index.js';
 import { type LogRecord, selectByNamespaces } from '../../wire/index.js';
 import type { LatestEvents } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
@@ -101,12 +101,22 @@ export class StepwiseRead {
   /** Sends one step and returns the next index. */
   private async sendSome(range: ReadRange, next: LogIndex, last: LogIndex): Promise<LogIndex> {
     this.at = next;
-    // Events from the index carry no log time, so a tail that starts at a time checks each new record itself.
-    const mustScan = this.plan.sinceMs > 0 && last > range.last;
-    const found = await (mustScan ? this.matching.scan({ from: next, to: last }) : this.matching.next(next, last));
+    const found = await this.nextMatches(range, next, last);
     if (this.isErasureNew) await keptFrom(this.stream, next, range.afterCounter);
-    await this.sendMatches(range, found);
+    await (found.kind === 'rows' ? this.sendRows(range, found) : this.sendMatches(range, found));
     return advanced(next, logIndex(found.through + 1), 'a read');
+  }
+
+  private nextMatches(range: ReadRange, from: LogIndex, to: LogIndex): Promise<LogMatches | CopiedMatches> {
+    const { plan, matching } = this;
+    // Events from the index carry no log time, so a tail that starts at a time checks each new record itself.
+    if (plan.sinceMs > 0 && to > range.last) return matching.scan({ from, to });
+    return plan.rows && plan.filter.condition === undefined ? matching.nextStored(from, to) : matching.next(from, to);
+  }
+
+  private sendRows({ afterCounter, beforeCounter }: ReadRange, found: CopiedMatches): Promise<void> {
+    this.reader.hold(memoryOf(found));
+    return this.chunks.addRows(found.rows.filter(({ counter }) => counter > afterCounter && counter < beforeCounter));
   }
 
   /**

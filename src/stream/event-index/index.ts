@@ -8,7 +8,7 @@ export { eventsAt } from './links/events-at.js';
 export { decodeLinks, encodeLinks, type Links, withAdded } from './links/links.js';
 export type { IndexView } from './query/index-view.js';
 export { loadRows } from './query/load.js';
-export { needsIndex, Search, type SearchOptions } from './query/search.js';
+export { type CopiedMatches, needsIndex, Search, type SearchOptions } from './query/search.js';
 export type { UntaggedTerms } from './query/untagged-records.js';
 export { IndexBudget } from './tree/budget.js';
 export { flushTable } from './tree/flush.js';

@@ -27,6 +27,14 @@ export interface SearchOptions {
   readonly withAddedTags?: boolean | undefined;
 }
 
+/** A step whose events are the index's copies, in log order. Only their namespaces have been tested. */
+export interface CopiedMatches {
+  readonly kind: 'rows';
+  readonly rows: readonly EventRow[];
+  readonly bytes: number;
+  readonly through: LogIndex;
+}
+
 /** These records must be read from the log. */
 interface LogRead extends Span {
   readonly kind: 'log';
@@ -97,6 +105,12 @@ export class Search {
    * Rejects with POSITION_REMOVED if retention has removed `from`.
    */
   async next(from: LogIndex, to: LogIndex): Promise<LogMatches> {
+    const found = await this.nextStored(from, to);
+    return found.kind === 'rows' ? await runSliced(this.query.slices, decoding(found, this.selected)) : found;
+  }
+
+  /** Like {@link next}, but does not decode the index's copies. */
+  async nextStored(from: LogIndex, to: LogIndex): Promise<LogMatches | CopiedMatches> {
     const { index } = this;
     const span = { from, to: Math.min(to, index.log.commitIndex) };
     const scans = this.scanBudget > 0 || (this.isFollowing && span.to - from < FOLLOWED_RECORDS);
@@ -109,10 +123,10 @@ export class Search {
     return found;
   }
 
-  private queryIndex(span: Span): Promise<LogMatches | LogRead | undefined> {
+  private queryIndex(span: Span): Promise<CopiedMatches | LogRead | undefined> {
     const { index } = this;
     const through = Math.max(span.to, this.linkIndex);
-    const step = (view: IndexView): Promise<LogMatches | LogRead | undefined> => this.step(view, span);
+    const step = (view: IndexView): Promise<CopiedMatches | LogRead | undefined> => this.step(view, span);
     const mayScan =
       this.query.plan.isWide || index.isShort({ from: span.from, to: Math.min(span.to, this.startIndex) });
     return mayScan ? index.queryAvailable(through, step) : index.query(through, step, this.waiter);
@@ -124,7 +138,7 @@ export class Search {
   }
 
   /** Returns undefined if the span is to be scanned. */
-  private async step(view: IndexView, { from, to }: Span): Promise<LogMatches | LogRead | undefined> {
+  private async step(view: IndexView, { from, to }: Span): Promise<CopiedMatches | LogRead | undefined> {
     const { query, known } = this;
     const covered = view.tail.index;
     if (!view.covers(from) || covered < this.linkIndex) return undefined;
@@ -198,7 +212,7 @@ export class Search {
    * Reads the index's copies of the events in the first records of a span. If those records have no copies, returns
    * their range to read from the log.
    */
-  private async fetch(view: IndexView, postings: Posting[], span: Span): Promise<LogMatches | LogRead> {
+  private async fetch(view: IndexView, postings: Posting[], span: Span): Promise<CopiedMatches | LogRead> {
     const { backwards, slices } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
@@ -224,8 +238,7 @@ export class Search {
     const rest = at < end ? postings[at]?.index : undefined;
     const through = backwards ? (rest ?? span.from - 1) + 1 : (rest ?? span.to + 1) - 1;
     this.wanted *= GROWTH;
-    const events = await runSliced(slices, decoding(inOrder(copies.rows), this.selected));
-    return { kind: 'events', events, bytes: copies.bytes, through: logIndex(through) };
+    return { kind: 'rows', rows: inOrder(copies.rows), bytes: copies.bytes, through: logIndex(through) };
   }
 
   /** Like {@link next}, but always reads the log. */
@@ -252,7 +265,7 @@ function overlapOf(left: Span, right: Span): Span {
   return { from: Math.max(left.from, right.from), to: Math.min(left.to, right.to) };
 }
 
-function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
+function* decoding({ rows, bytes, through }: CopiedMatches, query: Query): Work<LogMatches> {
   const events: Event[] = [];
   for (const [at, row] of rows.entries()) {
     const event = eventOfRow(row);
@@ -260,7 +273,7 @@ function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
     if (query.items === undefined || matchesQuery(query, event)) events.push(event);
     if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
   }
-  return events;
+  return { kind: 'events', events, bytes, through };
 }
 
 /**
