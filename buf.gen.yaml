@@ -1,8 +1,8 @@
-# Plain TypeScript interfaces with encode/decode; the runtime is @bufbuild/protobuf's wire reader and writer.
+# Plain TypeScript interfaces with encode/decode, which use MessageReader and @bufbuild/protobuf's writer.
 version: v2
 clean: true
 plugins:
-  - local: ./node_modules/.bin/protoc-gen-ts_proto
+  - local: [node, scripts/protoc-plugin.mjs]
     out: src/wire/gen
     opt:
       - esModuleInterop=true

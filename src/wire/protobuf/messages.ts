@@ -1,5 +1,5 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
-import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
 import { MessageReader } from './message-reader.js';
@@ -40,7 +40,7 @@ export function encodeMessage<T>(
 
 /** A generated message type. */
 interface Decodable<T> {
-  decode(input: BinaryReader): T;
+  decode(input: MessageReader): T;
 }
 
 /**
@@ -57,7 +57,7 @@ export function decodeScanned<T>(type: Decodable<T>, bytes: Uint8Array): T {
   return decode(type, new MessageReader(bytes, true));
 }
 
-function decode<T>(type: Decodable<T>, reader: BinaryReader): T {
+function decode<T>(type: Decodable<T>, reader: MessageReader): T {
   let message: T;
   try {
     message = type.decode(reader);

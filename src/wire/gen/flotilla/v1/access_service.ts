@@ -5,7 +5,9 @@
 // source: flotilla/v1/access_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface Permission {
   actions: string[];
@@ -198,7 +200,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.actions.push(reader.string());
+            message.actions = pushed(message.actions, reader.string());
             continue;
           }
           case 2: {
@@ -206,7 +208,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.streams.push(reader.string());
+            message.streams = pushed(message.streams, reader.string());
             continue;
           }
           case 3: {
@@ -214,7 +216,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.namespaces.push(reader.string());
+            message.namespaces = pushed(message.namespaces, reader.string());
             continue;
           }
           case 4: {
@@ -222,7 +224,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.groups.push(reader.string());
+            message.groups = pushed(message.groups, reader.string());
             continue;
           }
         }
@@ -285,7 +287,7 @@ export const ApiKey: MessageFns<ApiKey> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -301,7 +303,7 @@ export const ApiKey: MessageFns<ApiKey> = {
               break;
             }
 
-            message.rateLimits.push(reader.string());
+            message.rateLimits = pushed(message.rateLimits, reader.string());
             continue;
           }
         }
@@ -361,7 +363,7 @@ export const CreateApiKeyRequest: MessageFns<CreateApiKeyRequest> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -369,7 +371,7 @@ export const CreateApiKeyRequest: MessageFns<CreateApiKeyRequest> = {
               break;
             }
 
-            message.rateLimits.push(reader.string());
+            message.rateLimits = pushed(message.rateLimits, reader.string());
             continue;
           }
         }
@@ -532,7 +534,7 @@ export const ListApiKeysResponse: MessageFns<ListApiKeysResponse> = {
               break;
             }
 
-            message.apiKeys.push(ApiKey.decode(reader, reader.uint32()));
+            message.apiKeys = pushed(message.apiKeys, ApiKey.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -844,7 +846,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
+            message.webhooks = pushed(message.webhooks, AccountWebhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -852,7 +854,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.uncheckedStreams.push(reader.string());
+            message.uncheckedStreams = pushed(message.uncheckedStreams, reader.string());
             continue;
           }
           case 3: {
@@ -860,7 +862,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
+            message.schedules = pushed(message.schedules, AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1059,7 +1061,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -1075,7 +1077,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.rateLimits.push(reader.string());
+            message.rateLimits = pushed(message.rateLimits, reader.string());
             continue;
           }
         }
@@ -1146,7 +1148,7 @@ export const CreateUserRequest: MessageFns<CreateUserRequest> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -1154,7 +1156,7 @@ export const CreateUserRequest: MessageFns<CreateUserRequest> = {
               break;
             }
 
-            message.rateLimits.push(reader.string());
+            message.rateLimits = pushed(message.rateLimits, reader.string());
             continue;
           }
         }
@@ -1306,7 +1308,7 @@ export const ListUsersResponse: MessageFns<ListUsersResponse> = {
               break;
             }
 
-            message.users.push(User.decode(reader, reader.uint32()));
+            message.users = pushed(message.users, User.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1710,7 +1712,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
+            message.webhooks = pushed(message.webhooks, AccountWebhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1718,7 +1720,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.uncheckedStreams.push(reader.string());
+            message.uncheckedStreams = pushed(message.uncheckedStreams, reader.string());
             continue;
           }
           case 3: {
@@ -1726,7 +1728,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
+            message.schedules = pushed(message.schedules, AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1797,7 +1799,7 @@ export const CreateTokenRequest: MessageFns<CreateTokenRequest> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -1873,7 +1875,7 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1994,7 +1996,7 @@ export const AccessServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

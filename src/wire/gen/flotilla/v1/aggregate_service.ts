@@ -5,7 +5,9 @@
 // source: flotilla/v1/aggregate_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 
 export interface SaveSnapshotRequest {
@@ -111,7 +113,7 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 4: {
@@ -327,7 +329,7 @@ export const AggregateServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/backup_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface RecordBackupRequest {
   stream: string;
@@ -312,7 +314,7 @@ export const GetBackupStatusResponse: MessageFns<GetBackupStatusResponse> = {
               break;
             }
 
-            message.streams.push(StreamBackupStatus.decode(reader, reader.uint32()));
+            message.streams = pushed(message.streams, StreamBackupStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -320,7 +322,7 @@ export const GetBackupStatusResponse: MessageFns<GetBackupStatusResponse> = {
               break;
             }
 
-            message.problems.push(reader.string());
+            message.problems = pushed(message.problems, reader.string());
             continue;
           }
         }
@@ -844,7 +846,7 @@ export const RecordList: MessageFns<RecordList> = {
               break;
             }
 
-            message.records.push(reader.bytes());
+            message.records = pushed(message.records, reader.bytes());
             continue;
           }
         }
@@ -1139,7 +1141,7 @@ export const BackupServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

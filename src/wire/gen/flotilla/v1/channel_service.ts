@@ -5,7 +5,9 @@
 // source: flotilla/v1/channel_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 
 export interface Channel {
@@ -426,7 +428,7 @@ export const ListChannelsResponse: MessageFns<ListChannelsResponse> = {
               break;
             }
 
-            message.channels.push(Channel.decode(reader, reader.uint32()));
+            message.channels = pushed(message.channels, Channel.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

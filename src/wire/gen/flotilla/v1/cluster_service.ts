@@ -5,7 +5,9 @@
 // source: flotilla/v1/cluster_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export enum NodeRole {
   UNSPECIFIED = 0,
@@ -189,7 +191,7 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
               break;
             }
 
-            message.members.push(MemberAddress.decode(reader, reader.uint32()));
+            message.members = pushed(message.members, MemberAddress.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -379,7 +381,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
               break;
             }
 
-            message.nodes.push(NodeStatus.decode(reader, reader.uint32()));
+            message.nodes = pushed(message.nodes, NodeStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -433,7 +435,7 @@ export const FormClusterRequest: MessageFns<FormClusterRequest> = {
               break;
             }
 
-            message.withoutAddresses.push(reader.string());
+            message.withoutAddresses = pushed(message.withoutAddresses, reader.string());
             continue;
           }
         }
@@ -491,7 +493,7 @@ export const FormClusterResponse: MessageFns<FormClusterResponse> = {
           }
           case 2: {
             if (tag === 16) {
-              message.voters.push(reader.uint32());
+              message.voters = pushed(message.voters, reader.uint32());
 
               continue;
             }
@@ -499,7 +501,7 @@ export const FormClusterResponse: MessageFns<FormClusterResponse> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters.push(reader.uint32());
+                message.voters = pushed(message.voters, reader.uint32());
               }
 
               continue;
@@ -597,7 +599,7 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.voters.push(reader.uint32());
+              message.voters = pushed(message.voters, reader.uint32());
 
               continue;
             }
@@ -605,7 +607,7 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters.push(reader.uint32());
+                message.voters = pushed(message.voters, reader.uint32());
               }
 
               continue;
@@ -805,7 +807,7 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
               break;
             }
 
-            message.ledStreams.push(reader.string());
+            message.ledStreams = pushed(message.ledStreams, reader.string());
             continue;
           }
         }
@@ -897,7 +899,7 @@ export const BalanceStreamsResponse: MessageFns<BalanceStreamsResponse> = {
               break;
             }
 
-            message.moves.push(StreamMove.decode(reader, reader.uint32()));
+            message.moves = pushed(message.moves, StreamMove.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -968,7 +970,7 @@ export const StreamMove: MessageFns<StreamMove> = {
           }
           case 2: {
             if (tag === 16) {
-              message.fromActorIds.push(reader.uint32());
+              message.fromActorIds = pushed(message.fromActorIds, reader.uint32());
 
               continue;
             }
@@ -976,7 +978,7 @@ export const StreamMove: MessageFns<StreamMove> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.fromActorIds.push(reader.uint32());
+                message.fromActorIds = pushed(message.fromActorIds, reader.uint32());
               }
 
               continue;
@@ -986,7 +988,7 @@ export const StreamMove: MessageFns<StreamMove> = {
           }
           case 3: {
             if (tag === 24) {
-              message.toActorIds.push(reader.uint32());
+              message.toActorIds = pushed(message.toActorIds, reader.uint32());
 
               continue;
             }
@@ -994,7 +996,7 @@ export const StreamMove: MessageFns<StreamMove> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.toActorIds.push(reader.uint32());
+                message.toActorIds = pushed(message.toActorIds, reader.uint32());
               }
 
               continue;
@@ -1243,7 +1245,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
               break;
             }
 
-            message.quarantinedReplicas.push(QuarantinedReplica.decode(reader, reader.uint32()));
+            message.quarantinedReplicas = pushed(message.quarantinedReplicas, QuarantinedReplica.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1425,7 +1427,7 @@ export const ClusterServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/definition_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event } from "./event.js";
 
 export interface ListDefinitionsRequest {
@@ -150,7 +152,7 @@ export const ListDefinitionsResponse: MessageFns<ListDefinitionsResponse> = {
               break;
             }
 
-            message.definitions.push(Definition.decode(reader, reader.uint32()));
+            message.definitions = pushed(message.definitions, Definition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -218,7 +220,7 @@ export const RecordDefinitionsRequest: MessageFns<RecordDefinitionsRequest> = {
               break;
             }
 
-            message.definitions.push(Definition.decode(reader, reader.uint32()));
+            message.definitions = pushed(message.definitions, Definition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -321,7 +323,7 @@ export const SampleTagsRequest: MessageFns<SampleTagsRequest> = {
               break;
             }
 
-            message.queries.push(TagQuery.decode(reader, reader.uint32()));
+            message.queries = pushed(message.queries, TagQuery.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -443,7 +445,7 @@ export const SampleTagsResponse: MessageFns<SampleTagsResponse> = {
               break;
             }
 
-            message.samples.push(TagSample.decode(reader, reader.uint32()));
+            message.samples = pushed(message.samples, TagSample.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -514,7 +516,7 @@ export const TagSample: MessageFns<TagSample> = {
               break;
             }
 
-            message.events.push(Event.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -666,7 +668,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.tags.push(DefinitionTag.decode(reader, reader.uint32()));
+            message.tags = pushed(message.tags, DefinitionTag.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -682,7 +684,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.fingerprints.push(reader.string());
+            message.fingerprints = pushed(message.fingerprints, reader.string());
             continue;
           }
           case 9: {
@@ -698,7 +700,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.sampleIds.push(reader.string());
+            message.sampleIds = pushed(message.sampleIds, reader.string());
             continue;
           }
           case 11: {
@@ -706,7 +708,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.invalidIds.push(reader.string());
+            message.invalidIds = pushed(message.invalidIds, reader.string());
             continue;
           }
         }
@@ -875,7 +877,7 @@ export const DefinitionServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

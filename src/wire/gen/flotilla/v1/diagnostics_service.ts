@@ -5,7 +5,9 @@
 // source: flotilla/v1/diagnostics_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { MemberAddress } from "./cluster_service.js";
 
 export interface GetDiagnosticsRequest {
@@ -132,7 +134,7 @@ export const GetDiagnosticsResponse: MessageFns<GetDiagnosticsResponse> = {
               break;
             }
 
-            message.findings.push(Finding.decode(reader, reader.uint32()));
+            message.findings = pushed(message.findings, Finding.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -140,7 +142,7 @@ export const GetDiagnosticsResponse: MessageFns<GetDiagnosticsResponse> = {
               break;
             }
 
-            message.checkedNodes.push(MemberAddress.decode(reader, reader.uint32()));
+            message.checkedNodes = pushed(message.checkedNodes, MemberAddress.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -396,7 +398,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
           }
           case 5: {
             if (tag === 40) {
-              message.linkedActorIds.push(reader.uint32());
+              message.linkedActorIds = pushed(message.linkedActorIds, reader.uint32());
 
               continue;
             }
@@ -404,7 +406,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
             if (tag === 42) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.linkedActorIds.push(reader.uint32());
+                message.linkedActorIds = pushed(message.linkedActorIds, reader.uint32());
               }
 
               continue;
@@ -417,7 +419,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.clocks.push(PeerClock.decode(reader, reader.uint32()));
+            message.clocks = pushed(message.clocks, PeerClock.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -425,7 +427,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.replicas.push(ReplicaReport.decode(reader, reader.uint32()));
+            message.replicas = pushed(message.replicas, ReplicaReport.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -433,7 +435,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.findings.push(Finding.decode(reader, reader.uint32()));
+            message.findings = pushed(message.findings, Finding.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -570,7 +572,7 @@ export const ReplicaReport: MessageFns<ReplicaReport> = {
           }
           case 4: {
             if (tag === 32) {
-              message.voters.push(reader.uint32());
+              message.voters = pushed(message.voters, reader.uint32());
 
               continue;
             }
@@ -578,7 +580,7 @@ export const ReplicaReport: MessageFns<ReplicaReport> = {
             if (tag === 34) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters.push(reader.uint32());
+                message.voters = pushed(message.voters, reader.uint32());
               }
 
               continue;
@@ -624,7 +626,7 @@ export const DiagnosticsServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/erasure_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 import { Filter } from "./event_service.js";
 
@@ -156,7 +158,7 @@ export const EraseRequest: MessageFns<EraseRequest> = {
               break;
             }
 
-            message.ids.push(reader.string());
+            message.ids = pushed(message.ids, reader.string());
             continue;
           }
           case 4: {
@@ -499,7 +501,7 @@ export const ListErasuresResponse: MessageFns<ListErasuresResponse> = {
               break;
             }
 
-            message.erasures.push(Erasure.decode(reader, reader.uint32()));
+            message.erasures = pushed(message.erasures, Erasure.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -621,7 +623,7 @@ export const GetPurgeProgressResponse: MessageFns<GetPurgeProgressResponse> = {
               break;
             }
 
-            message.replicas.push(ReplicaPurge.decode(reader, reader.uint32()));
+            message.replicas = pushed(message.replicas, ReplicaPurge.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -966,7 +968,7 @@ export const ExportErasuresResponse: MessageFns<ExportErasuresResponse> = {
           }
           case 2: {
             if (tag === 16) {
-              message.deltas.push(longToNumber(reader.int64()));
+              message.deltas = pushed(message.deltas, longToNumber(reader.int64()));
 
               continue;
             }
@@ -974,7 +976,7 @@ export const ExportErasuresResponse: MessageFns<ExportErasuresResponse> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deltas.push(longToNumber(reader.int64()));
+                message.deltas = pushed(message.deltas, longToNumber(reader.int64()));
               }
 
               continue;
@@ -1068,7 +1070,7 @@ export const ErasureServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/event.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface NewEvent {
   namespace: string;
@@ -263,7 +265,7 @@ export const NewEvent: MessageFns<NewEvent> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
           case 10: {
@@ -491,7 +493,7 @@ export const Event: MessageFns<Event> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
           case 11: {
@@ -614,7 +616,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 2: {
@@ -622,7 +624,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.types.push(reader.string());
+            message.types = pushed(message.types, reader.string());
             continue;
           }
           case 3: {
@@ -630,7 +632,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
           case 4: {
@@ -638,7 +640,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.subtrees.push(reader.string());
+            message.subtrees = pushed(message.subtrees, reader.string());
             continue;
           }
           case 5: {
@@ -646,7 +648,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.templates.push(reader.string());
+            message.templates = pushed(message.templates, reader.string());
             continue;
           }
         }
@@ -949,7 +951,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 2: {
@@ -957,7 +959,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.exclude.push(reader.string());
+            message.exclude = pushed(message.exclude, reader.string());
             continue;
           }
           case 3: {
@@ -965,7 +967,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.types.push(reader.string());
+            message.types = pushed(message.types, reader.string());
             continue;
           }
           case 4: {
@@ -981,7 +983,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
           case 6: {
@@ -989,7 +991,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
+            message.anyOf = pushed(message.anyOf, QueryItem.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -997,7 +999,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.subtrees.push(reader.string());
+            message.subtrees = pushed(message.subtrees, reader.string());
             continue;
           }
           case 8: {
@@ -1005,7 +1007,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.within.push(reader.string());
+            message.within = pushed(message.within, reader.string());
             continue;
           }
           case 9: {
@@ -1234,7 +1236,7 @@ export const Receipt: MessageFns<Receipt> = {
           }
           case 7: {
             if (tag === 56) {
-              message.deadLetters.push(reader.uint32());
+              message.deadLetters = pushed(message.deadLetters, reader.uint32());
 
               continue;
             }
@@ -1242,7 +1244,7 @@ export const Receipt: MessageFns<Receipt> = {
             if (tag === 58) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deadLetters.push(reader.uint32());
+                message.deadLetters = pushed(message.deadLetters, reader.uint32());
               }
 
               continue;
@@ -1325,7 +1327,7 @@ export const LabelWarnings: MessageFns<LabelWarnings> = {
               break;
             }
 
-            message.missing.push(MissingLabels.decode(reader, reader.uint32()));
+            message.missing = pushed(message.missing, MissingLabels.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1415,7 +1417,7 @@ export const MissingLabels: MessageFns<MissingLabels> = {
               break;
             }
 
-            message.tagNames.push(reader.string());
+            message.tagNames = pushed(message.tagNames, reader.string());
             continue;
           }
         }
@@ -1461,7 +1463,7 @@ export const StreamAncestry: MessageFns<StreamAncestry> = {
               break;
             }
 
-            message.ancestors.push(StreamAncestor.decode(reader, reader.uint32()));
+            message.ancestors = pushed(message.ancestors, StreamAncestor.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1557,7 +1559,7 @@ export const StreamAncestor: MessageFns<StreamAncestor> = {
 };
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

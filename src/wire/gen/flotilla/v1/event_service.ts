@@ -5,7 +5,9 @@
 // source: flotilla/v1/event_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import {
   AppendCondition,
   ContentDigest,
@@ -292,7 +294,7 @@ export const AppendRequest: MessageFns<AppendRequest> = {
               break;
             }
 
-            message.events.push(NewEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -316,7 +318,7 @@ export const AppendRequest: MessageFns<AppendRequest> = {
               break;
             }
 
-            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -392,7 +394,7 @@ export const PublishRequest: MessageFns<PublishRequest> = {
               break;
             }
 
-            message.events.push(NewEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -840,7 +842,7 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
               break;
             }
 
-            message.events.push(NewEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -864,7 +866,7 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
               break;
             }
 
-            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -1141,7 +1143,7 @@ export const LeaderNotice: MessageFns<LeaderNotice> = {
               break;
             }
 
-            message.members.push(reader.string());
+            message.members = pushed(message.members, reader.string());
             continue;
           }
           case 4: {
@@ -1713,7 +1715,7 @@ export const ReadTargets: MessageFns<ReadTargets> = {
               break;
             }
 
-            message.replicas.push(reader.string());
+            message.replicas = pushed(message.replicas, reader.string());
             continue;
           }
           case 2: {
@@ -1817,7 +1819,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 2: {
@@ -1825,7 +1827,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.exclude.push(reader.string());
+            message.exclude = pushed(message.exclude, reader.string());
             continue;
           }
           case 3: {
@@ -1833,7 +1835,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.types.push(reader.string());
+            message.types = pushed(message.types, reader.string());
             continue;
           }
           case 4: {
@@ -1841,7 +1843,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.where.push(reader.string());
+            message.where = pushed(message.where, reader.string());
             continue;
           }
           case 5: {
@@ -1857,7 +1859,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
           case 7: {
@@ -1865,7 +1867,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
+            message.anyOf = pushed(message.anyOf, QueryItem.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -1873,7 +1875,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.subtrees.push(reader.string());
+            message.subtrees = pushed(message.subtrees, reader.string());
             continue;
           }
           case 9: {
@@ -1881,7 +1883,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.templates.push(reader.string());
+            message.templates = pushed(message.templates, reader.string());
             continue;
           }
         }
@@ -2345,7 +2347,7 @@ export const EventList: MessageFns<EventList> = {
               break;
             }
 
-            message.events.push(Event.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2391,7 +2393,7 @@ export const GatheredList: MessageFns<GatheredList> = {
               break;
             }
 
-            message.gathered.push(reader.bytes());
+            message.gathered = pushed(message.gathered, reader.bytes());
             continue;
           }
         }
@@ -2440,7 +2442,7 @@ export const NonDurableList: MessageFns<NonDurableList> = {
               break;
             }
 
-            message.events.push(Event.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2494,7 +2496,7 @@ export const BatchList: MessageFns<BatchList> = {
               break;
             }
 
-            message.batches.push(reader.bytes());
+            message.batches = pushed(message.batches, reader.bytes());
             continue;
           }
         }
@@ -2643,7 +2645,7 @@ export const EventServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/group_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event, Receipt } from "./event.js";
 import { AppendRequest, Failure, Filter } from "./event_service.js";
 
@@ -572,7 +574,7 @@ export const GroupSettings: MessageFns<GroupSettings> = {
               break;
             }
 
-            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
+            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
             continue;
           }
           case 10: {
@@ -822,7 +824,7 @@ export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
               break;
             }
 
-            message.derivedOrderBy.push(OrderRule.decode(reader, reader.uint32()));
+            message.derivedOrderBy = pushed(message.derivedOrderBy, OrderRule.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -879,7 +881,7 @@ export const WorkerDefinitions: MessageFns<WorkerDefinitions> = {
               break;
             }
 
-            message.selected.push(reader.string());
+            message.selected = pushed(message.selected, reader.string());
             continue;
           }
           case 2: {
@@ -887,7 +889,7 @@ export const WorkerDefinitions: MessageFns<WorkerDefinitions> = {
               break;
             }
 
-            message.others.push(reader.string());
+            message.others = pushed(message.others, reader.string());
             continue;
           }
         }
@@ -1359,7 +1361,7 @@ export const ListGroupsResponse: MessageFns<ListGroupsResponse> = {
               break;
             }
 
-            message.groups.push(Group.decode(reader, reader.uint32()));
+            message.groups = pushed(message.groups, Group.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1963,7 +1965,7 @@ export const Group: MessageFns<Group> = {
               break;
             }
 
-            message.members.push(GroupMember.decode(reader, reader.uint32()));
+            message.members = pushed(message.members, GroupMember.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -2067,7 +2069,7 @@ export const Group: MessageFns<Group> = {
               break;
             }
 
-            message.missedGlobs.push(reader.string());
+            message.missedGlobs = pushed(message.missedGlobs, reader.string());
             continue;
           }
           case 20: {
@@ -2297,7 +2299,7 @@ export const ListJobsResponse: MessageFns<ListJobsResponse> = {
               break;
             }
 
-            message.jobs.push(Job.decode(reader, reader.uint32()));
+            message.jobs = pushed(message.jobs, Job.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2773,7 +2775,7 @@ export const RetryJobsRequest: MessageFns<RetryJobsRequest> = {
               break;
             }
 
-            message.ids.push(reader.string());
+            message.ids = pushed(message.ids, reader.string());
             continue;
           }
         }
@@ -2887,7 +2889,7 @@ export const ParkJobsRequest: MessageFns<ParkJobsRequest> = {
               break;
             }
 
-            message.ids.push(reader.string());
+            message.ids = pushed(message.ids, reader.string());
             continue;
           }
         }
@@ -3007,7 +3009,7 @@ export const ListParkedRequest: MessageFns<ListParkedRequest> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 4: {
@@ -3069,7 +3071,7 @@ export const ListParkedResponse: MessageFns<ListParkedResponse> = {
               break;
             }
 
-            message.events.push(ParkedEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, ParkedEvent.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3233,7 +3235,7 @@ export const ReplayParkedRequest: MessageFns<ReplayParkedRequest> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 4: {
@@ -3369,7 +3371,7 @@ export const DropParkedRequest: MessageFns<DropParkedRequest> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 4: {
@@ -3908,7 +3910,7 @@ export const JoinWorker: MessageFns<JoinWorker> = {
               break;
             }
 
-            message.claims.push(reader.string());
+            message.claims = pushed(message.claims, reader.string());
             continue;
           }
         }
@@ -3973,7 +3975,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
           }
           case 2: {
             if (tag === 16) {
-              message.deliveryIds.push(longToNumber(reader.uint64()));
+              message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
 
               continue;
             }
@@ -3981,7 +3983,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deliveryIds.push(longToNumber(reader.uint64()));
+                message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
               }
 
               continue;
@@ -3991,7 +3993,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
           }
           case 3: {
             if (tag === 24) {
-              message.cancelled.push(reader.uint32());
+              message.cancelled = pushed(message.cancelled, reader.uint32());
 
               continue;
             }
@@ -3999,7 +4001,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.cancelled.push(reader.uint32());
+                message.cancelled = pushed(message.cancelled, reader.uint32());
               }
 
               continue;
@@ -4067,7 +4069,7 @@ export const Settlement: MessageFns<Settlement> = {
               break;
             }
 
-            message.answers.push(Answer.decode(reader, reader.uint32()));
+            message.answers = pushed(message.answers, Answer.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -4578,7 +4580,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.deliveryIds.push(longToNumber(reader.uint64()));
+              message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4586,7 +4588,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deliveryIds.push(longToNumber(reader.uint64()));
+                message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
               }
 
               continue;
@@ -4596,7 +4598,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
           }
           case 2: {
             if (tag === 16) {
-              message.erasedIds.push(longToNumber(reader.uint64()));
+              message.erasedIds = pushed(message.erasedIds, longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4604,7 +4606,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.erasedIds.push(longToNumber(reader.uint64()));
+                message.erasedIds = pushed(message.erasedIds, longToNumber(reader.uint64()));
               }
 
               continue;
@@ -4634,7 +4636,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
 };
 
 function createBasePackedDeliveries(): PackedDeliveries {
-  return { firstDeliveryId: 0, gathered: new Uint8Array(0) };
+  return { firstDeliveryId: 0, gathered: NO_BYTES };
 }
 
 export const PackedDeliveries: MessageFns<PackedDeliveries> = {
@@ -4720,7 +4722,7 @@ export const DeliveryList: MessageFns<DeliveryList> = {
               break;
             }
 
-            message.deliveries.push(Delivery.decode(reader, reader.uint32()));
+            message.deliveries = pushed(message.deliveries, Delivery.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -4884,7 +4886,7 @@ export const Settled: MessageFns<Settled> = {
           }
           case 4: {
             if (tag === 32) {
-              message.expiredIds.push(longToNumber(reader.uint64()));
+              message.expiredIds = pushed(message.expiredIds, longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4892,7 +4894,7 @@ export const Settled: MessageFns<Settled> = {
             if (tag === 34) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.expiredIds.push(longToNumber(reader.uint64()));
+                message.expiredIds = pushed(message.expiredIds, longToNumber(reader.uint64()));
               }
 
               continue;
@@ -5082,7 +5084,7 @@ export const GroupServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }
@@ -5096,3 +5098,5 @@ interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
 }
+
+const NO_BYTES = new Uint8Array(0);

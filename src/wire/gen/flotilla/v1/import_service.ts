@@ -5,7 +5,9 @@
 // source: flotilla/v1/import_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { NewEvent, PackedBody, Receipt } from "./event.js";
 import { Filter } from "./event_service.js";
 
@@ -306,7 +308,7 @@ export const ListImportsResponse: MessageFns<ListImportsResponse> = {
               break;
             }
 
-            message.imports.push(NamedImport.decode(reader, reader.uint32()));
+            message.imports = pushed(message.imports, NamedImport.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -379,7 +381,7 @@ export const ImportOutlook: MessageFns<ImportOutlook> = {
               break;
             }
 
-            message.receivers.push(ImportReceiver.decode(reader, reader.uint32()));
+            message.receivers = pushed(message.receivers, ImportReceiver.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -591,7 +593,7 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
               break;
             }
 
-            message.events.push(NewEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -789,7 +791,7 @@ export const ListImportRangesResponse: MessageFns<ListImportRangesResponse> = {
               break;
             }
 
-            message.ranges.push(ImportRange.decode(reader, reader.uint32()));
+            message.ranges = pushed(message.ranges, ImportRange.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1022,7 +1024,7 @@ export const ImportServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/multiplex_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Failure, GetRequest, ProduceResponse, ReadRequest } from "./event_service.js";
 
 export interface MultiplexRequest {
@@ -102,7 +104,7 @@ export const MultiplexRequest: MessageFns<MultiplexRequest> = {
               break;
             }
 
-            message.commands.push(CallCommand.decode(reader, reader.uint32()));
+            message.commands = pushed(message.commands, CallCommand.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -275,7 +277,7 @@ export const MultiplexResponse: MessageFns<MultiplexResponse> = {
               break;
             }
 
-            message.answers.push(CallAnswer.decode(reader, reader.uint32()));
+            message.answers = pushed(message.answers, CallAnswer.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -400,7 +402,7 @@ export const MultiplexProduceRequest: MessageFns<MultiplexProduceRequest> = {
               break;
             }
 
-            message.commands.push(ProduceCommand.decode(reader, reader.uint32()));
+            message.commands = pushed(message.commands, ProduceCommand.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -597,7 +599,7 @@ export const MultiplexProduceResponse: MessageFns<MultiplexProduceResponse> = {
               break;
             }
 
-            message.answers.push(ProduceAnswer.decode(reader, reader.uint32()));
+            message.answers = pushed(message.answers, ProduceAnswer.decode(reader, reader.uint32()));
             continue;
           }
         }

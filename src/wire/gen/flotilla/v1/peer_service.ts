@@ -5,7 +5,9 @@
 // source: flotilla/v1/peer_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Permission } from "./access_service.js";
 import { AppendCondition, ContentDigest, PackedBody, ProducerStamp } from "./event.js";
 
@@ -311,7 +313,7 @@ export const Proof: MessageFns<Proof> = {
               break;
             }
 
-            message.vouchers.push(Voucher.decode(reader, reader.uint32()));
+            message.vouchers = pushed(message.vouchers, Voucher.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -626,7 +628,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.clusterMembers.push(Member.decode(reader, reader.uint32()));
+            message.clusterMembers = pushed(message.clusterMembers, Member.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -634,7 +636,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.peerAddresses.push(reader.string());
+            message.peerAddresses = pushed(message.peerAddresses, reader.string());
             continue;
           }
           case 5: {
@@ -642,7 +644,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.known.push(Member.decode(reader, reader.uint32()));
+            message.known = pushed(message.known, Member.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -650,7 +652,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.promised.push(Member.decode(reader, reader.uint32()));
+            message.promised = pushed(message.promised, Member.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -666,7 +668,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.withoutAddresses.push(reader.string());
+            message.withoutAddresses = pushed(message.withoutAddresses, reader.string());
             continue;
           }
           case 9: {
@@ -682,7 +684,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.migratedKeys.push(MigratedKey.decode(reader, reader.uint32()));
+            message.migratedKeys = pushed(message.migratedKeys, MigratedKey.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -883,7 +885,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            message.members = pushed(message.members, Member.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -891,7 +893,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
               break;
             }
 
-            message.vouchers.push(Voucher.decode(reader, reader.uint32()));
+            message.vouchers = pushed(message.vouchers, Voucher.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1129,7 +1131,7 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
               break;
             }
 
-            message.more.push(DeliverRequest.decode(reader, reader.uint32()));
+            message.more = pushed(message.more, DeliverRequest.decode(reader, reader.uint32()));
             continue;
           }
           case 20: {
@@ -1672,7 +1674,7 @@ export const Append: MessageFns<Append> = {
               break;
             }
 
-            message.records.push(reader.bytes());
+            message.records = pushed(message.records, reader.bytes());
             continue;
           }
         }
@@ -2236,7 +2238,7 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
               break;
             }
 
-            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -2326,7 +2328,7 @@ export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
               break;
             }
 
-            message.aliases.push(reader.bytes());
+            message.aliases = pushed(message.aliases, reader.bytes());
             continue;
           }
           case 40: {
@@ -2737,7 +2739,7 @@ export const RelayedCall: MessageFns<RelayedCall> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -3047,7 +3049,7 @@ export const FetchRecordsResponse: MessageFns<FetchRecordsResponse> = {
               break;
             }
 
-            message.records.push(reader.bytes());
+            message.records = pushed(message.records, reader.bytes());
             continue;
           }
         }
@@ -3188,7 +3190,7 @@ export const PeerServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

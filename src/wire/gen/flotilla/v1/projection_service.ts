@@ -5,7 +5,9 @@
 // source: flotilla/v1/projection_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 import { Filter } from "./event_service.js";
 import { OrderRule, WorkerDefinitions } from "./group_service.js";
@@ -499,7 +501,7 @@ export const ProjectionDetails: MessageFns<ProjectionDetails> = {
               break;
             }
 
-            message.skipped.push(reader.string());
+            message.skipped = pushed(message.skipped, reader.string());
             continue;
           }
           case 6: {
@@ -629,7 +631,7 @@ export const ProjectionReplay: MessageFns<ProjectionReplay> = {
               break;
             }
 
-            message.spans.push(ReplaySpan.decode(reader, reader.uint32()));
+            message.spans = pushed(message.spans, ReplaySpan.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -765,7 +767,7 @@ export const ReplaySupport: MessageFns<ReplaySupport> = {
               break;
             }
 
-            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
+            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1835,7 +1837,7 @@ export const ListProjectionsResponse: MessageFns<ListProjectionsResponse> = {
               break;
             }
 
-            message.projections.push(Projection.decode(reader, reader.uint32()));
+            message.projections = pushed(message.projections, Projection.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2569,7 +2571,7 @@ export const ProjectionServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

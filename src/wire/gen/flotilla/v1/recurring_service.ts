@@ -5,7 +5,9 @@
 // source: flotilla/v1/recurring_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { LabelWarnings, NewEvent, Receipt } from "./event.js";
 
 export interface RecurringSchedule {
@@ -857,7 +859,7 @@ export const ListRecurringResponse: MessageFns<ListRecurringResponse> = {
               break;
             }
 
-            message.schedules.push(RecurringSchedule.decode(reader, reader.uint32()));
+            message.schedules = pushed(message.schedules, RecurringSchedule.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1333,7 +1335,7 @@ export const RecurringServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/schedule_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event } from "./event.js";
 
 export enum ScheduledState {
@@ -101,7 +103,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.globs.push(reader.string());
+            message.globs = pushed(message.globs, reader.string());
             continue;
           }
           case 3: {
@@ -125,7 +127,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.types.push(reader.string());
+            message.types = pushed(message.types, reader.string());
             continue;
           }
           case 6: {
@@ -133,7 +135,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
         }
@@ -182,7 +184,7 @@ export const ListScheduledResponse: MessageFns<ListScheduledResponse> = {
               break;
             }
 
-            message.events.push(Event.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

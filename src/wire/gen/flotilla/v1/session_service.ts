@@ -5,7 +5,9 @@
 // source: flotilla/v1/session_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export enum FrameKind {
   UNSPECIFIED = 0,
@@ -75,7 +77,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
               break;
             }
 
-            message.frames.push(SessionFrame.decode(reader, reader.uint32()));
+            message.frames = pushed(message.frames, SessionFrame.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -121,7 +123,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
               break;
             }
 
-            message.frames.push(SessionFrame.decode(reader, reader.uint32()));
+            message.frames = pushed(message.frames, SessionFrame.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -138,7 +140,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
 };
 
 function createBaseSessionFrame(): SessionFrame {
-  return { callId: 0, kind: 0, payload: new Uint8Array(0), method: 0, creditBytes: 0 };
+  return { callId: 0, kind: 0, payload: NO_BYTES, method: 0, creditBytes: 0 };
 }
 
 export const SessionFrame: MessageFns<SessionFrame> = {
@@ -247,3 +249,5 @@ interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
 }
+
+const NO_BYTES = new Uint8Array(0);

@@ -5,7 +5,9 @@
 // source: flotilla/v1/stream_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 
 export enum KeepUnfinished {
@@ -219,7 +221,7 @@ export const StreamSettings: MessageFns<StreamSettings> = {
               break;
             }
 
-            message.schemas.push(EventSchema.decode(reader, reader.uint32()));
+            message.schemas = pushed(message.schemas, EventSchema.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -526,7 +528,7 @@ export const StreamInfo: MessageFns<StreamInfo> = {
               break;
             }
 
-            message.replicas.push(Replica.decode(reader, reader.uint32()));
+            message.replicas = pushed(message.replicas, Replica.decode(reader, reader.uint32()));
             continue;
           }
           case 12: {
@@ -996,7 +998,7 @@ export const ListStreamsResponse: MessageFns<ListStreamsResponse> = {
               break;
             }
 
-            message.streams.push(StreamSummary.decode(reader, reader.uint32()));
+            message.streams = pushed(message.streams, StreamSummary.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1073,7 +1075,7 @@ export const StreamSummary: MessageFns<StreamSummary> = {
           }
           case 3: {
             if (tag === 24) {
-              message.actorIds.push(reader.uint32());
+              message.actorIds = pushed(message.actorIds, reader.uint32());
 
               continue;
             }
@@ -1081,7 +1083,7 @@ export const StreamSummary: MessageFns<StreamSummary> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.actorIds.push(reader.uint32());
+                message.actorIds = pushed(message.actorIds, reader.uint32());
               }
 
               continue;
@@ -1582,7 +1584,7 @@ export const StreamServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/tag_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface AddTagsRequest {
   stream: string;
@@ -75,7 +77,7 @@ export const AddTagsRequest: MessageFns<AddTagsRequest> = {
               break;
             }
 
-            message.events.push(TagAddition.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, TagAddition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -132,7 +134,7 @@ export const TagAddition: MessageFns<TagAddition> = {
               break;
             }
 
-            message.tags.push(reader.string());
+            message.tags = pushed(message.tags, reader.string());
             continue;
           }
         }

@@ -5,7 +5,9 @@
 // source: flotilla/v1/trace_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface TraceRequest {
   stream: string;
@@ -164,7 +166,7 @@ export const TraceResponse: MessageFns<TraceResponse> = {
               break;
             }
 
-            message.events.push(TracedEvent.decode(reader, reader.uint32()));
+            message.events = pushed(message.events, TracedEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -306,7 +308,7 @@ export const TraceServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

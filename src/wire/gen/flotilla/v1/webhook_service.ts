@@ -5,7 +5,9 @@
 // source: flotilla/v1/webhook_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { pushed } from "../../../../base/index.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 import { Group, GroupOrder, GroupStart, OrderRule } from "./group_service.js";
 
@@ -360,7 +362,7 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
               break;
             }
 
-            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
+            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -559,7 +561,7 @@ export const Webhook: MessageFns<Webhook> = {
               break;
             }
 
-            message.headerNames.push(reader.string());
+            message.headerNames = pushed(message.headerNames, reader.string());
             continue;
           }
           case 6: {
@@ -934,7 +936,7 @@ export const ListWebhooksResponse: MessageFns<ListWebhooksResponse> = {
               break;
             }
 
-            message.webhooks.push(Webhook.decode(reader, reader.uint32()));
+            message.webhooks = pushed(message.webhooks, Webhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1707,7 +1709,7 @@ export const ListWebhookAttemptsResponse: MessageFns<ListWebhookAttemptsResponse
               break;
             }
 
-            message.attempts.push(WebhookAttempt.decode(reader, reader.uint32()));
+            message.attempts = pushed(message.attempts, WebhookAttempt.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1924,7 +1926,7 @@ export const WebhookServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }
