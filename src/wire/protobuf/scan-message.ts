@@ -7,16 +7,6 @@ import { malformedMessage } from './messages.js';
 const DEPTH_MAX = 100;
 const VARINT_BYTES = 10;
 
-/** A message or protobuf group that is being scanned. */
-interface Level {
-  readonly schema: MessageSchema | undefined;
-  readonly end: number;
-  /** The field number of a protobuf group, or 0 for a message. */
-  readonly group: number;
-  readonly depth: number;
-  readonly outer: Level | undefined;
-}
-
 /**
  * Validates a message's bytes without decoding them. The generated decoder allocates as it goes, does not check that a
  * field ends within its message, and treats a stray end-group tag as the end of the message.
@@ -28,7 +18,8 @@ interface Level {
  * The running time depends on the number of fields, not on their size.
  */
 export function scanMessage(schema: MessageSchema, bytes: Uint8Array, fieldsMax: number): number | undefined {
-  return new MessageScan(schema, bytes).run(fieldsMax);
+  const scan = new MessageScan(bytes, fieldsMax);
+  return scan.message(schema, bytes.byteLength, 0, 0) ? scan.fields : undefined;
 }
 
 /** Reads a top-level varint field, or returns 0 if it is absent. The bytes must have passed `scanMessage`. */
@@ -44,67 +35,47 @@ export function varintOf(bytes: Uint8Array, field: number): bigint {
 }
 
 class MessageScan {
+  fields = 0;
   private readonly bytes: Uint8Array;
+  private readonly fieldsMax: number;
   private counts: Map<RepeatedMax, number> | undefined;
-  private level: Level;
   private at = 0;
 
-  constructor(schema: MessageSchema, bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, fieldsMax: number) {
     this.bytes = bytes;
-    this.level = { schema, end: bytes.byteLength, group: 0, depth: 0, outer: undefined };
+    this.fieldsMax = fieldsMax;
   }
 
-  run(fieldsMax: number): number | undefined {
-    let fields = 0;
-    while (true) {
-      while (this.at === this.level.end) {
-        if (this.level.group !== 0) throw malformedMessage(`the group of field ${this.level.group} has no end`);
-        const { outer } = this.level;
-        if (outer === undefined) return fields;
-        this.level = outer;
+  /**
+   * Scans a message up to `end` or, unless `group` is 0, the protobuf group with that field number. Returns false if
+   * there are too many fields.
+   */
+  message(schema: MessageSchema | undefined, end: number, group: number, depth: number): boolean {
+    if (depth > DEPTH_MAX) throw malformedMessage(`messages are nested more than ${DEPTH_MAX} deep`);
+    while (this.at < end) {
+      if (++this.fields > this.fieldsMax) return false;
+      const tag = this.varint32(end, 'a tag');
+      const number = tag >>> 3;
+      if (number === 0) throw malformedMessage('a field has the number 0');
+      const type: WireType = tag & 7;
+      const known = schema?.fields[number];
+      const field = known?.wireType === type ? known : undefined;
+      if (type === WireType.Varint) this.varint64(end, field);
+      else if (type === WireType.StartGroup) {
+        if (!this.message(undefined, end, number, depth + 1)) return false;
+      } else if (type === WireType.EndGroup) {
+        if (number === group) return true;
+        throw malformedMessage(`unmatched end-group tag in field ${number}`);
+      } else {
+        const length = type === WireType.LengthDelimited ? this.varint32(end, 'a length') : widthOf(type, number);
+        if (length > end - this.at) throw malformedMessage(`field ${number} extends past the end of its message`);
+        if (field?.max !== undefined) this.count(field.max);
+        if (field?.message === undefined) this.at += length;
+        else if (!this.message(field.message, this.at + length, 0, depth + 1)) return false;
       }
-      if (++fields > fieldsMax) return undefined;
-      this.field();
     }
-  }
-
-  private field(): void {
-    const tag = this.varint32('a tag');
-    const number = tag >>> 3;
-    if (number === 0) throw malformedMessage('a field has the number 0');
-    const field = this.level.schema?.fields[number];
-    const type = tag & 7;
-    switch (type) {
-      case 0:
-        this.varint64(field?.wireType === type ? field : undefined);
-        return;
-      case 1:
-        this.skip(8, number);
-        return;
-      case 2:
-        this.lengthDelimited(number, field?.wireType === type ? field : undefined);
-        return;
-      case 3:
-        this.enter(undefined, this.level.end, number);
-        return;
-      case 4:
-        this.leaveGroup(number);
-        return;
-      case 5:
-        this.skip(4, number);
-        return;
-      default:
-        throw malformedMessage(`field ${number} has the invalid wire type ${type}`);
-    }
-  }
-
-  private lengthDelimited(number: number, field: FieldSchema | undefined): void {
-    const length = this.varint32('a length');
-    this.skip(length, number);
-    if (field?.max !== undefined) this.count(field.max);
-    if (field?.message === undefined) return;
-    this.enter(field.message, this.at, 0);
-    this.at -= length;
+    if (group !== 0) throw malformedMessage(`the group of field ${group} has no end`);
+    return true;
   }
 
   private count(max: RepeatedMax): void {
@@ -114,27 +85,9 @@ class MessageScan {
     this.counts.set(max, count);
   }
 
-  private enter(schema: MessageSchema | undefined, end: number, group: number): void {
-    const outer = this.level;
-    if (outer.depth === DEPTH_MAX) throw malformedMessage(`messages are nested more than ${DEPTH_MAX} deep`);
-    this.level = { schema, end, group, depth: outer.depth + 1, outer };
-  }
-
-  private leaveGroup(number: number): void {
-    const outer = this.level.group === number ? this.level.outer : undefined;
-    if (outer === undefined) throw malformedMessage(`unmatched end-group tag in field ${number}`);
-    this.level = outer;
-  }
-
-  private skip(bytes: number, number: number): void {
-    if (bytes > this.level.end - this.at) throw malformedMessage(`field ${number} extends past the end of its message`);
-    this.at += bytes;
-  }
-
   /** Reads a tag or length. A value above 32 bits is rejected instead of truncated. */
-  private varint32(what: string): number {
+  private varint32(end: number, what: string): number {
     const { bytes } = this;
-    const { end } = this.level;
     let value = 0;
     for (let factor = 1; factor < 2 ** 35; factor *= 128) {
       if (this.at === end) throw malformedMessage(`it ends within ${what}`);
@@ -148,9 +101,9 @@ class MessageScan {
     throw malformedMessage(`${what} takes more than 32 bits`);
   }
 
-  private varint64(field: FieldSchema | undefined): void {
+  private varint64(messageEnd: number, field: FieldSchema | undefined): void {
     const start = this.at;
-    const end = Math.min(this.level.end, start + VARINT_BYTES);
+    const end = Math.min(messageEnd, start + VARINT_BYTES);
     while (this.at < end) {
       if ((this.bytes[this.at++] ?? 0) >= 0x80) continue;
       // Seven bytes and four more bits always hold less than 2^53, so most numbers need no range check.
@@ -170,4 +123,10 @@ class MessageScan {
     if (number >= Number.MIN_SAFE_INTEGER && (number <= Number.MAX_SAFE_INTEGER || field.saturates)) return;
     throw invalidArgument(`${field.name}: ${number} is outside the supported range of ±(2^53 - 1)`);
   }
+}
+
+function widthOf(type: WireType, number: number): number {
+  if (type === WireType.Bit64) return 8;
+  if (type === WireType.Bit32) return 4;
+  throw malformedMessage(`field ${number} has the invalid wire type ${type}`);
 }
