@@ -287,7 +287,7 @@ function readVersion(cursor: BodyCursor): void {
 
 /** Checks the declared size, which memory budgets rely on, before anything is decompressed. */
 function openBlocks(body: Uint8Array, column: Buffer, dataBytes: number): DataBlocks {
-  const encodedSize = (length: number): number => binaryHeader(length).byteLength + length;
+  const encodedSize = (length: number): number => binaryHeader(length).length + length;
   const otherBytes = body.byteLength - COMPRESSED_PREFIX_BYTES - encodedSize(column.byteLength);
   const length = PLAIN_PREFIX_BYTES + otherBytes + encodedSize(dataBytes);
   if (length > LIMITS.decompressedBodyBytes)

@@ -138,10 +138,10 @@ export class BodyCursor {
 }
 
 /** The MessagePack header of a binary value. */
-export function binaryHeader(length: number): Uint8Array {
-  if (length < 2 ** 8) return new Uint8Array([0xc4, length]);
-  if (length < 2 ** 16) return new Uint8Array([0xc5, length >>> 8, length & 0xff]);
-  return new Uint8Array([0xc6, length >>> 24, (length >>> 16) & 0xff, (length >>> 8) & 0xff, length & 0xff]);
+export function binaryHeader(length: number): number[] {
+  if (length < 2 ** 8) return [0xc4, length];
+  if (length < 2 ** 16) return [0xc5, length >>> 8, length & 0xff];
+  return [0xc6, length >>> 24, (length >>> 16) & 0xff, (length >>> 8) & 0xff, length & 0xff];
 }
 
 export function malformed(why: string): FlotillaError {

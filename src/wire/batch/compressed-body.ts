@@ -41,7 +41,7 @@ export function* compressingBody(plain: PackedBody): Work<PackedBody> {
   prefix.writeUInt32LE(byteLength, PLAIN_LENGTH_OFFSET);
   prefix.writeUInt32LE(plain.checksum, PLAIN_CHECKSUM_OFFSET);
   const [front, back] = columnsAround(plain.body.subarray(PLAIN_PREFIX_BYTES), data);
-  const dataHeader = binaryHeader(pieces.reduce((sum, piece) => sum + piece.byteLength, 0));
+  const dataHeader = Buffer.from(binaryHeader(pieces.reduce((sum, piece) => sum + piece.byteLength, 0)));
   const body = Buffer.concat([prefix, front, dataHeader, ...pieces, back]);
   return body.byteLength > SHARE_MAX * byteLength ? plain : { body, count: plain.count, checksum: crc32(body) };
 }
@@ -74,7 +74,7 @@ function* plainPieces(body: Uint8Array, blocks: DataBlocks): Generator<Uint8Arra
   const [front, back] = columnsAround(body.subarray(COMPRESSED_PREFIX_BYTES), blocks.column);
   yield Buffer.from([body[0] ?? 0, BODY_VERSION]);
   yield front;
-  yield binaryHeader(blocks.byteLength);
+  yield Buffer.from(binaryHeader(blocks.byteLength));
   for (let index = 0; index < blocks.count; index++) yield blocks.decompress(index);
   yield back;
 }
@@ -82,6 +82,6 @@ function* plainPieces(body: Uint8Array, blocks: DataBlocks): Generator<Uint8Arra
 /** The bytes before and after the data column, which is a view of `columns`. */
 function columnsAround(columns: Uint8Array, data: Uint8Array): [front: Uint8Array, back: Uint8Array] {
   const start = data.byteOffset - columns.byteOffset;
-  const front = columns.subarray(0, start - binaryHeader(data.byteLength).byteLength);
+  const front = columns.subarray(0, start - binaryHeader(data.byteLength).length);
   return [front, columns.subarray(start + data.byteLength)];
 }

@@ -6,14 +6,14 @@ import {
   type Counter,
   counter,
   FlotillaError,
-  firstWhere,
   LIMITS,
-  present,
+  pushed,
   readUint64,
+  uint32At,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
-import type { Event, EventId } from '../../event/index.js';
+import type { Event } from '../../event/index.js';
 import { type BodyReader, openBody } from './batch-body.js';
 import { LATEST_TIMESTAMP_MS } from './batch-events.js';
 import { encodeBody } from './packed-body.js';
@@ -55,7 +55,7 @@ export function fitOnePack(one: Event | undefined, other: Event | undefined): bo
 
 /** Packs 1 to 65,536 events. Their counters must be ascending, and satisfy {@link fitOnePack}. */
 export function packGathered(events: readonly Event[]): Buffer {
-  const [first] = events;
+  const first = events[0];
   assert(first !== undefined, 'no events to pack');
   const stamps = stampsOf(events);
   const bodyAt = HEADER_BYTES + events.length * COUNTER_BYTES + stamps.length * STAMP_BYTES;
@@ -85,7 +85,7 @@ export function packGathered(events: readonly Event[]): Buffer {
 
 /** The body within the result of {@link packGathered}. */
 export function gatheredBodyOf(bytes: Uint8Array): Uint8Array {
-  return bytes.subarray(-viewOf(bytes).getUint32(20, true));
+  return bytes.subarray(-uint32At(bytes, 20));
 }
 
 /** Reads the result of {@link packGathered} lazily, by zero-based position. */
@@ -120,11 +120,12 @@ export class GatheredEvents {
     const count = view.getUint32(4, true);
     const stampsAt = HEADER_BYTES + count * COUNTER_BYTES;
     const bodyAt = stampsAt + view.getUint32(16, true) * STAMP_BYTES;
-    const stamps: Stamp[] = [];
+    let stamps: Stamp[] = [];
     let end = 0;
     for (let at = stampsAt; at < bodyAt; at += STAMP_BYTES) {
       end += view.getUint32(at, true);
-      stamps.push({ end, actor: actorId(view.getUint16(at + 4, true)), timestampMs: readUint64(view, at + 6) });
+      const actor = actorId(view.getUint16(at + 4, true));
+      stamps = pushed(stamps, { end, actor, timestampMs: readUint64(view, at + 6) });
     }
     const body = openBody(bytes.subarray(bodyAt));
     const known = stamps.every(({ timestampMs }) => timestampMs <= LATEST_TIMESTAMP_MS);
@@ -141,11 +142,6 @@ export class GatheredEvents {
     return counter(this.firstCounter + this.view.getUint32(HEADER_BYTES + position * COUNTER_BYTES, true));
   }
 
-  idOf(position: number): EventId {
-    const stamp = this.stamps[firstWhere(this.stamps, ({ end }) => end > position)];
-    return { counter: this.counterOf(position), actor: present(stamp, 'the event has no stamp').actor };
-  }
-
   /** Calls `visit` for each event, in order. */
   forEach(visit: (position: number, eventCounter: Counter, actor: ActorId, timestampMs: number) => void): void {
     let position = 0;
@@ -154,29 +150,22 @@ export class GatheredEvents {
     }
   }
 
-  /** Lazily decodes the events in order. */
-  *events(): Generator<Event, void, void> {
-    const { body } = this;
-    let position = 0;
-    for (const { end, actor, timestampMs } of this.stamps) {
-      for (; position < end; position++) {
-        yield body.eventAt(position, { counter: this.counterOf(position), actor }, timestampMs);
-      }
-    }
-  }
-
   toEvents(): Event[] {
-    return [...this.events()];
+    const events: Event[] = [];
+    this.forEach((position, eventCounter, actor, timestampMs) => {
+      events.push(this.body.eventAt(position, { counter: eventCounter, actor }, timestampMs));
+    });
+    return events;
   }
 }
 
 function stampsOf(events: readonly Event[]): Stamp[] {
-  const stamps: Stamp[] = [];
+  let stamps: Stamp[] = [];
   let last: Stamp | undefined;
   for (const { id, timestampMs } of events) {
     if (last === undefined || last.actor !== id.actor || last.timestampMs !== timestampMs) {
       last = { end: last?.end ?? 0, actor: id.actor, timestampMs };
-      stamps.push(last);
+      stamps = pushed(stamps, last);
     }
     last.end++;
   }
@@ -186,12 +175,11 @@ function stampsOf(events: readonly Event[]): Stamp[] {
 function wholeAt(source: Uint8Array, offset: number): Uint8Array {
   const left = source.byteLength - offset;
   if (left < HEADER_BYTES) throw corruptionError('it ends in the header');
-  const view = new DataView(source.buffer, source.byteOffset + offset, left);
-  const columns = view.getUint32(4, true) * COUNTER_BYTES + view.getUint32(16, true) * STAMP_BYTES;
-  const length = HEADER_BYTES + columns + view.getUint32(20, true);
+  const columns = uint32At(source, offset + 4) * COUNTER_BYTES + uint32At(source, offset + 16) * STAMP_BYTES;
+  const length = HEADER_BYTES + columns + uint32At(source, offset + 20);
   if (length > left) throw corruptionError(`it ends after ${left} of ${length} bytes`);
-  const bytes = source.subarray(offset, offset + length);
-  if (view.getUint32(CHECKSUM_OFFSET, true) !== checksumOf(bytes)) throw corruptionError('checksum mismatch');
+  const bytes = length === source.byteLength ? source : source.subarray(offset, offset + length);
+  if (uint32At(bytes, CHECKSUM_OFFSET) !== checksumOf(bytes)) throw corruptionError('checksum mismatch');
   return bytes;
 }
 

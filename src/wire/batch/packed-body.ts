@@ -39,9 +39,7 @@ export function packBody(events: readonly NewEvent[]): PackedBody {
 export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const count = events.length;
   assert(count >= 1 && count <= LIMITS.eventsPerBatch, `invalid batch size: ${count} events`);
-  const namespaces = new DistinctTexts(count);
-  const lengths = new Uint32Array(count);
-  let dataBytes = 0;
+  const lengths = events.map(({ data }) => data.length);
   let hasParents = false;
   let hasTypes = false;
   let hasContentTypes = false;
@@ -49,12 +47,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   let isTagged = false;
   let isDated = false;
   let isScheduled = false;
-  let position = 0;
   for (const event of events) {
-    namespaces.add(event.namespace);
-    const { length } = event.data;
-    lengths[position++] = length;
-    dataBytes += length;
     hasParents ||= event.parentId !== undefined;
     hasTypes ||= Boolean(event.type);
     hasContentTypes ||= Boolean(event.contentType);
@@ -64,12 +57,13 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
     isScheduled ||= encodeSchedule(event) !== 0;
   }
 
-  const front = packElements([BODY_VERSION, count, namespaces.distinct, namespaces.index(), lengthsColumn(lengths)]);
-  const dataHeader = binaryHeader(dataBytes);
+  const dataBytes = lengths.reduce((sum, length) => sum + length, 0);
+  const namespaces = textsColumn(events, (event) => event.namespace);
+  const front = packElements([BODY_VERSION, count, namespaces[0], namespaces[1], lengthsColumn(lengths)]);
   const columns: unknown[] = [
     hasParents ? parentsColumn(events) : null,
-    hasTypes ? textsColumn(events, (event) => event.type) : null,
-    hasContentTypes ? textsColumn(events, (event) => event.contentType) : null,
+    hasTypes ? textsColumn(events, (event) => event.type ?? '') : null,
+    hasContentTypes ? textsColumn(events, (event) => event.contentType ?? '') : null,
     hasMetadata ? metadataColumn(events) : null,
   ];
   if (isTagged) columns.push(...encodeTags(events));
@@ -78,27 +72,27 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   if (isScheduled) columns.push(schedulesColumn(events));
   const back = packElements(columns);
 
-  const bodyBytes = 1 + front.byteLength + dataHeader.byteLength + dataBytes + back.byteLength;
-  const body = Buffer.allocUnsafe(before + bodyBytes);
+  const dataHeader = binaryHeader(dataBytes);
+  let offset = before + front.length + dataHeader.length;
+  const body = Buffer.allocUnsafe(offset + dataBytes + back.length - 1);
+  // The array header of each piece is overwritten by what precedes it in the body.
+  body.set(back, offset + dataBytes - 1);
+  body.set(front, before);
   body[before] = bodyHeaderOf(isTagged, isScheduled, isDated);
-  body.set(front, before + 1);
-  let offset = before + 1 + front.byteLength;
-  body.set(dataHeader, offset);
-  offset += dataHeader.byteLength;
-  position = 0;
+  body.set(dataHeader, before + front.length);
+  let position = 0;
   for (const { data } of events) {
     body.set(data, offset);
     // Reuse the saved length, because reading it from a typed array that is not in the CPU cache is slow.
     offset += lengths[position++] ?? 0;
   }
-  body.set(back, offset);
   return body;
 }
 
 /** Copies a body that has delivery times, without them. */
 export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBody {
   const columnBytes = count * SCHEDULE_BYTES;
-  const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).byteLength));
+  const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).length));
   body[0] = bodyHeaderOf(hasTags(scheduled), false, hasOccurrences(scheduled));
   return { body, count, checksum: crc32(body) };
 }
@@ -106,63 +100,45 @@ export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBo
 const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
 
 /**
- * Encodes elements without an array header, so that a body can be assembled from pieces around its data. The result is
- * never overwritten, but callers should copy it, because it keeps a larger buffer alive.
+ * Encodes elements after a one-byte array header, so that a body can be assembled from pieces around its data. The
+ * result is never overwritten, but callers should copy it, because it keeps a larger buffer alive.
  */
 function packElements(elements: readonly unknown[]): Uint8Array {
   assert(elements.length < 16, 'too many elements for a one-byte array header');
-  return packr.pack(elements).subarray(1);
+  return packr.pack(elements);
 }
 
 /** Builds a dictionary-encoded column: distinct strings in order of first appearance, and an index per event. */
-class DistinctTexts {
-  readonly distinct: string[] = [];
-  private readonly count: number;
-  /** Created for the second distinct string, which most columns never get. */
-  private dictionary: { readonly known: Map<string, number>; readonly positions: Uint16Array } | undefined;
-  private added = 0;
-  private last: string | undefined;
-  private lastPosition = 0;
-
-  constructor(count: number) {
-    this.count = count;
+function textsColumn(
+  events: readonly NewEvent[],
+  textOf: (event: NewEvent) => string,
+): [distinct: string[], index: Uint8Array | null] {
+  let last = textOf(events[0] as NewEvent);
+  let at = 1;
+  while (at < events.length && textOf(events[at] as NewEvent) === last) at++;
+  if (at === events.length) return [[last], null];
+  const known = new Map([[last, 0]]);
+  const positions = new Uint16Array(events.length);
+  for (let position = 0; at < events.length; at++) {
+    const text = textOf(events[at] as NewEvent);
+    if (text !== last) position = known.get(text) ?? known.size;
+    if (position === known.size) known.set(text, position);
+    last = text;
+    positions[at] = position;
   }
-
-  add(text: string): void {
-    if (text !== this.last) {
-      this.lastPosition = this.positionOf(text);
-      this.last = text;
-    }
-    if (this.dictionary !== undefined) this.dictionary.positions[this.added] = this.lastPosition;
-    this.added++;
-  }
-
-  index(): Uint8Array | null {
-    if (this.dictionary === undefined) return null;
-    const { positions } = this.dictionary;
-    if (this.distinct.length <= 2 ** 8) return new Uint8Array(positions);
-    const column = Buffer.allocUnsafe(positions.length * 2);
-    const view = viewOf(column);
-    for (let at = 0; at < this.added; at++) view.setUint16(at * 2, positions[at] ?? 0, true);
-    return column;
-  }
-
-  private positionOf(text: string): number {
-    if (this.last !== undefined) {
-      this.dictionary ??= { known: new Map([[this.last, 0]]), positions: new Uint16Array(this.count) };
-      const position = this.dictionary.known.get(text);
-      if (position !== undefined) return position;
-      this.dictionary.known.set(text, this.distinct.length);
-    }
-    return this.distinct.push(text) - 1;
-  }
+  return [[...known.keys()], known.size <= 2 ** 8 ? new Uint8Array(positions) : wideIndex(positions)];
 }
 
-function lengthsColumn(lengths: Uint32Array): Uint8Array | number {
+function wideIndex(positions: Uint16Array): Uint8Array {
+  const column = Buffer.allocUnsafe(positions.length * 2);
+  const view = viewOf(column);
+  for (let at = 0; at < positions.length; at++) view.setUint16(at * 2, positions[at] ?? 0, true);
+  return column;
+}
+
+function lengthsColumn(lengths: readonly number[]): Uint8Array | number {
   const first = lengths[0] ?? 0;
-  let equal = 1;
-  while (equal < lengths.length && lengths[equal] === first) equal++;
-  if (equal === lengths.length) return first;
+  if (lengths.every((length) => length === first)) return first;
   const column = Buffer.allocUnsafe(lengths.length * 4);
   const view = viewOf(column);
   for (let at = 0; at < lengths.length; at++) view.setUint32(at * 4, lengths[at] ?? 0, true);
@@ -185,12 +161,6 @@ function schedulesColumn(events: readonly NewEvent[]): Uint8Array {
   const values = Buffer.allocUnsafe(events.length * SCHEDULE_BYTES);
   for (const [at, event] of events.entries()) values.writeDoubleLE(encodeSchedule(event), at * SCHEDULE_BYTES);
   return values;
-}
-
-function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): unknown[] {
-  const texts = new DistinctTexts(events.length);
-  for (const event of events) texts.add(textOf(event) ?? '');
-  return [texts.distinct, texts.index()];
 }
 
 function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] {
