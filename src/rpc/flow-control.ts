@@ -124,7 +124,7 @@ export class Outgoing<Message> {
 }
 
 /** Prevents an unhandled rejection. A sender that ignores the promise learns of the failure in another way. */
-function observed(promise: Promise<void>): Promise<void> {
+export function observed(promise: Promise<void>): Promise<void> {
   promise.catch(ignoreFailure);
   return promise;
 }

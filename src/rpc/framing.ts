@@ -16,6 +16,7 @@ const FRAMED = {
 /** Encodes a message with its gRPC prefix. It must not be an `EncodedMessage`. */
 export function encodeFramed(type: MessageType, message: unknown): Buffer {
   const framed = encodeMessage(FRAMED, { type, message });
-  framed.writeUInt32BE(framed.byteLength - PREFIX_BYTES, 1);
+  // Big-endian. The checks of `writeUInt32BE` cost more than the encoding of a small message.
+  for (let at = PREFIX_BYTES - 1, rest = framed.length - PREFIX_BYTES; at > 0; at--, rest >>>= 8) framed[at] = rest;
   return framed;
 }

@@ -16,6 +16,7 @@ import {
   type Evictable,
   FlotillaError,
   LIMITS,
+  pushed,
 } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
 import type { Budgets } from './caller-budgets.js';
@@ -100,7 +101,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
   /** Received messages that are not yet consumed. grpc-js has placeholders for the first `delivered`. */
-  private readonly messages: InboundMessage[] = [];
+  private messages: InboundMessage[] = [];
   private delivered = 0;
   private deliveredBytes = 0;
   private wanted = false;
@@ -113,7 +114,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private state: 'open' | 'ended' | 'end-emitted' | 'closed' = 'open';
 
   // The partly received message: first its prefix, then its body.
-  private readonly prefix = Buffer.alloc(PREFIX_BYTES);
+  private compressionFlag = 0;
   private prefixBytes = 0;
   private missingBytes = 0;
   private pieces: Buffer[] = [];
@@ -267,7 +268,9 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     // Input after a rejected or finished request is ignored.
     while (at < chunk.byteLength && this.state === 'open') {
       if (this.prefixBytes < PREFIX_BYTES) {
-        this.prefix[this.prefixBytes++] = chunk[at++] ?? 0;
+        const byte = chunk[at++] ?? 0;
+        if (this.prefixBytes++ === 0) this.compressionFlag = byte;
+        else this.missingBytes = this.missingBytes * 2 ** 8 + byte;
         if (this.prefixBytes === PREFIX_BYTES) this.begin();
       } else {
         const end = Math.min(chunk.byteLength, at + this.missingBytes);
@@ -283,18 +286,17 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private begin(): void {
     const { standard, admits, compression } = this.options;
     const bytesMax = standard || admits === 'everybody' ? LIMITS.standardRequestBytes : MESSAGE_BYTES_MAX;
-    this.missingBytes = this.prefix.readUInt32BE(1);
     if (this.missingBytes > bytesMax)
       this.reject(
         'MESSAGE_TOO_LARGE',
         `the message of ${this.missingBytes} bytes is larger than this node's limit of ${bytesMax}`,
       );
-    else if (this.prefix[0] !== 0 && (this.prefix[0] !== 1 || compression === undefined))
+    else if (this.compressionFlag !== 0 && (this.compressionFlag !== 1 || compression === undefined))
       this.reject('INVALID_ARGUMENT', 'received a compressed message without a grpc-encoding header');
   }
 
   private keep(piece: Buffer): void {
-    this.pieces.push(piece);
+    this.pieces = pushed(this.pieces, piece);
     const bytes = piece.byteLength + PIECE_OVERHEAD_BYTES;
     this.arrivingBytes += bytes;
     if (!this.listed && (this.missingBytes > 0 || !this.options.requestStream)) {
@@ -306,10 +308,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   private arrived(): void {
-    this.messages.push({
+    this.messages = pushed(this.messages, {
       // Copy even a single chunk, because it is a view that could retain a much larger socket read.
       bytes: Buffer.concat(this.pieces),
-      compression: this.prefix[0] === 1 ? this.options.compression : undefined,
+      compression: this.compressionFlag === 1 ? this.options.compression : undefined,
       refusal: undefined,
       heldBytes: this.arrivingBytes,
     });

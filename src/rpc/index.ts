@@ -19,7 +19,7 @@ export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
 export { CLIENT_VERSION_HEADER } from './client-version.js';
 export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';
-export type { OnMessage } from './flow-control.js';
+export { type OnMessage, observed } from './flow-control.js';
 export { fetchRoot, fingerprintsOf } from './root-certificates.js';
 export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';

@@ -1,5 +1,5 @@
 import { type SerialQueue, Wakeup } from '../../async/index.js';
-import { type Caller, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   CARRIED,
   type CallContext,
@@ -8,6 +8,7 @@ import {
   frameOf,
   type NestedCalls,
   NO_PAYLOAD,
+  observed,
   type ResponseStream,
   serialise,
   weightOf,
@@ -104,7 +105,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   send(message: unknown): Promise<void> | undefined {
-    if (this.isOver) return rejected(this.controller?.signal.reason ?? CALL_ENDED);
+    if (this.isOver) return this.whenOpen();
     const payload = serialise(this.method.definition.responseType, message);
     this.sentBytes += weightOf(payload);
     // Delay `started`, because the events of a small read follow it closely and one message is cheaper than two.
@@ -115,7 +116,7 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
   }
 
   whenOpen(): Promise<void> | undefined {
-    if (this.isOver) return rejected(this.controller?.signal.reason ?? CALL_ENDED);
+    if (this.isOver) return observed(Promise.reject(this.controller?.signal.reason ?? CALL_ENDED));
     const room = this.sentBytes < SMALL_READ_BYTES ? undefined : this.carrier.responses.whenRoom();
     return this.whenUnblocked() ?? room ?? this.whenBudgeted();
   }
@@ -339,14 +340,6 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
 
   private whenBudgeted(): Promise<void> | undefined {
     const waiting = this.carrier.nested.unsent.whenOpen(this);
-    waiting?.catch(ignoreFailure);
-    return waiting;
+    return waiting && observed(waiting);
   }
-}
-
-/** A sender that ignores the result must not cause an unhandled rejection. */
-function rejected(error: unknown): Promise<never> {
-  const rejection = Promise.reject(error);
-  rejection.catch(ignoreFailure);
-  return rejection;
 }

@@ -115,9 +115,9 @@ export function decodeCharged({ inbound, decode }: NestedCalls<never>, path: str
 
 /** Copies the request if necessary, because a view would keep other calls' requests in memory while this one waits. */
 export function owned(view: Uint8Array, isAlone: boolean): Buffer {
-  const { buffer, byteOffset, byteLength } = view;
-  const fillsBuffer = isAlone && byteLength + LIMITS.messageSlackBytes >= buffer.byteLength;
-  return fillsBuffer ? Buffer.from(buffer, byteOffset, byteLength) : Buffer.from(view);
+  const fillsBuffer = isAlone && view.byteLength + LIMITS.messageSlackBytes >= view.buffer.byteLength;
+  if (!fillsBuffer) return Buffer.from(view);
+  return view instanceof Buffer ? view : Buffer.from(view.buffer, view.byteOffset, view.byteLength);
 }
 
 function tooManyBatches(): FlotillaError {

@@ -1,11 +1,11 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, pushed } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { frameOf, weightOf } from './protocol.js';
 import { SplitBudget } from './split-budget.js';
 
 /** The unsent frames of one call. */
 export class FrameQueue {
-  readonly frames: proto.SessionFrame[] = [];
+  frames: proto.SessionFrame[] = [];
   /** The weight of the frames that are queued here or are being written. */
   bytes = 0;
   /** Called after `bytes` has fallen. */
@@ -34,7 +34,7 @@ const RESOLVED = Promise.resolve();
 export class Outbox {
   private readonly options: OutboxOptions;
   /** The queues that have frames, in the order of their next turns. */
-  private readonly ready: FrameQueue[] = [];
+  private ready: FrameQueue[] = [];
   /** The queues whose next message waits for `splits`, oldest first. */
   private readonly blocked: FrameQueue[] = [];
   private readonly splits: SplitBudget | undefined;
@@ -57,7 +57,7 @@ export class Outbox {
 
   /** Queues a frame for the next flush, without scheduling one. */
   add(queue: FrameQueue, frame: proto.SessionFrame): void {
-    if (queue.frames.length === 0) this.ready.push(queue);
+    if (queue.frames.length === 0) this.ready = pushed(this.ready, queue);
     const { callId, payload } = frame;
     let next = frame;
     for (let at = this.partBytes; at < payload.byteLength; at += this.partBytes) {
@@ -111,22 +111,22 @@ export class Outbox {
 
   private writeMessage(): void {
     let frames: proto.SessionFrame[] = [];
-    const shares: { readonly queue: FrameQueue; readonly bytes: number }[] = [];
+    let shares: { readonly queue: FrameQueue; readonly bytes: number }[] = [];
     let total = 0;
     for (let queue = this.ready[0]; queue !== undefined; queue = this.ready[0]) {
       const before = total;
       let count = 0;
-      for (const { payload } of queue.frames) {
-        const isFull = frames.length + count >= LIMITS.sessionFrames;
-        if (total > 0 && (isFull || total + payload.byteLength > LIMITS.sessionPartBytes)) break;
-        total += weightOf(payload);
+      for (const frame of queue.frames) {
+        const isFull = frames.length >= LIMITS.sessionFrames;
+        if (total > 0 && (isFull || total + frame.payload.byteLength > LIMITS.sessionPartBytes)) break;
+        total += weightOf(frame.payload);
+        frames = pushed(frames, frame);
         count++;
       }
       if (count === 0) break;
-      const taken = queue.frames.splice(0, count);
-      if (frames.length === 0) frames = taken;
-      else frames.push(...taken);
-      shares.push({ queue, bytes: total - before });
+      shares = pushed(shares, { queue, bytes: total - before });
+      if (count === queue.frames.length) queue.frames = [];
+      else queue.frames.splice(0, count);
       this.ready.shift();
       if (queue.frames.length > 0) this.ready.push(queue);
     }
@@ -145,6 +145,6 @@ export class Outbox {
 }
 
 function push(queue: FrameQueue, frame: proto.SessionFrame): void {
-  queue.frames.push(frame);
+  queue.frames = pushed(queue.frames, frame);
   queue.bytes += weightOf(frame.payload);
 }

@@ -1,5 +1,5 @@
 import { Wakeup } from '../../../async/index.js';
-import { FlotillaError, LIMITS } from '../../../base/index.js';
+import { FlotillaError, LIMITS, pushed } from '../../../base/index.js';
 import {
   type CarriedMethod,
   FrameQueue,
@@ -71,7 +71,7 @@ const BEHIND_RESPONSES = 4;
 export class RequestCall<Response> extends SessionCall {
   private readonly request: Uint8Array;
   private readonly windowBytes: number;
-  private readonly responses: Uint8Array[] = [];
+  private responses: Uint8Array[] = [];
   private consumedBytes = 0;
   private failure: FlotillaError | undefined;
   private readonly arrived = new Wakeup();
@@ -87,11 +87,13 @@ export class RequestCall<Response> extends SessionCall {
   /** The next response, or undefined at the end. A failure is thrown after the responses that preceded it. */
   next(): Promise<Response | undefined> {
     const arrival = this.responses.length === 0 && this.state !== 'ended' ? this.arrived.wait() : Promise.resolve();
-    return arrival.then(() => {
-      if (this.responses.length === 0 && this.failure !== undefined) throw this.failure;
-      return this.buffered();
-    });
+    return arrival.then(this.takeArrived);
   }
+
+  private readonly takeArrived = (): Response | undefined => {
+    if (this.responses.length === 0 && this.failure !== undefined) throw this.failure;
+    return this.buffered();
+  };
 
   /** The next response, if it has arrived. */
   buffered(): Response | undefined {
@@ -121,7 +123,7 @@ export class RequestCall<Response> extends SessionCall {
   }
 
   onMessage(bytes: Uint8Array): void {
-    this.responses.push(this.responses.length < BEHIND_RESPONSES ? bytes : detached(bytes));
+    this.responses = pushed(this.responses, this.responses.length < BEHIND_RESPONSES ? bytes : detached(bytes));
     this.arrived.wake();
   }
 
