@@ -14,6 +14,8 @@ const FIRST_RESPONSE_TIMEOUT_FACTOR = 1.65;
 
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
+const refuse = (): boolean => false;
+
 /** A read that survives reconnects. It tracks its position and requests only the remainder. */
 export interface ResumableRead<Response, Item> {
   /** Whether there is nothing more to read. */
@@ -55,7 +57,7 @@ export async function* resumableRead<Response, Item>(
 ): AsyncGenerator<Item, void, undefined> {
   const cursor = new ReadCursor(context, begin(), stop);
   try {
-    for (let item = await cursor.next(); item !== undefined; item = await cursor.next()) yield item;
+    for (let item = await cursor.until(refuse); item !== undefined; item = await cursor.until(refuse)) yield item;
   } finally {
     cursor.close();
   }
@@ -72,11 +74,7 @@ export async function readEach<Response, Item>(
 ): Promise<void> {
   const cursor = new ReadCursor(context, read, undefined);
   try {
-    for (let item = await cursor.next(); item !== undefined; item = await cursor.next()) {
-      const result = take(item);
-      if (result === false) return;
-      if (result instanceof Promise) await result;
-    }
+    await cursor.until(take);
   } finally {
     cursor.close();
   }
@@ -102,29 +100,36 @@ class ReadCursor<Response, Item> {
     this.retry = new RetryState(context, { isRead: true, signal: read.signal, stop });
   }
 
-  /** Resolves with undefined at the end. */
-  async next(): Promise<Item | undefined> {
+  /** Passes items to `take` as in {@link readEach}. Resolves with the item that it refuses, or undefined at the end. */
+  async until(take: (item: Item) => unknown): Promise<Item | undefined> {
     const { read, retry } = this;
-    // Progress is recorded only now, so that time in the application does not count against the timeout.
+    // Progress is recorded after the application has had an item, so that its time does not count against the timeout.
     if (this.isAccepted) retry.progress();
     while (!read.complete) {
       retry.throwIfStopped();
       this.responses ??= this.open();
+      let item: Item | undefined;
       let failure: FlotillaError | undefined;
       try {
         const response = this.responses.buffered?.() ?? (await this.responses.next());
-        if (response !== undefined) {
-          const item = this.take(response);
-          if (item !== undefined) return item;
-          continue;
+        if (response === undefined) read.ended?.();
+        else {
+          item = this.take(response);
+          if (item === undefined) continue;
         }
-        read.ended?.();
       } catch (error) {
         if (error instanceof CallbackFailure) throw error.cause;
         failure = toFlotillaError(error);
       }
-      this.close();
-      if (!read.complete) await this.recover(failure);
+      if (item === undefined) {
+        this.close();
+        if (!read.complete) await this.recover(failure);
+        continue;
+      }
+      const result = take(item);
+      if (result === false) return item;
+      if (result instanceof Promise) await result;
+      retry.progress();
     }
     return undefined;
   }
