@@ -16,7 +16,13 @@ import {
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
+import {
+  type ConsumerHandle,
+  type ConsumerPort,
+  ExpiredDeliveries,
+  type Settlement,
+  type Stream,
+} from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import {
   type AppendAdmission,
@@ -219,14 +225,12 @@ export class MemberSession {
       void handle.leave();
       throw error;
     }
+    const target = { stream, name, handle };
     this.joined = {
       submit: ({ settlement, credit }) => {
         if (settlement !== undefined)
           void this.settled(settlement, (onLongDelay) =>
-            this.settleHere(
-              { stream, name, handle },
-              settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay },
-            ),
+            this.settleHere(target, settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay }),
           );
         if (credit > 0) handle.grant(credit);
         return undefined;
@@ -286,7 +290,8 @@ export class MemberSession {
     const { admission, caller } = this.options;
     const { batch, response } = settlement;
     if (response !== undefined) return respond({ admission, caller, stream, streamName: name, handle }, response);
-    if (batch === undefined) return handle.settle({ ...settlement, batch }).then(() => undefined);
+    // A settlement without a batch has no position.
+    if (batch === undefined) return handle.settle(settlement as Settlement) as Promise<undefined>;
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // An empty stream name here means the consumer group's stream, not the default stream.
     return admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {

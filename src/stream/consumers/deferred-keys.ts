@@ -101,6 +101,7 @@ export class DeferredKeys {
 
   /** Returns a key that needs reloading: it has no events in memory, and the feed has read up to its cursor. */
   due({ through, isCatchingUp }: FeedPosition): Deferred | undefined {
+    if (this.candidates.size === 0) return undefined;
     for (const deferred of this.candidates) {
       const { key, loaded, next } = deferred;
       const isHeld = this.lanes.parkedHolds?.blocks(key, next) === true;

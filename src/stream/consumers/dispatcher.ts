@@ -1,4 +1,4 @@
-import { BoundedQueue, LIMITS, present } from '../../base/index.js';
+import { BoundedQueue, LIMITS, present, pushed } from '../../base/index.js';
 import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import type { ConsumerState, Delivery, Lease } from './consumer.js';
@@ -191,7 +191,8 @@ export class DeliveryDispatcher {
     if (!this.declined.isEmpty) this.assignDeclined();
     this.assignReturned();
     this.assignNew();
-    for (const [member, events] of this.batches) this.send(member, events);
+    if (this.batches.size === 0) return;
+    this.batches.forEach(this.send);
     this.batches.clear();
   }
 
@@ -205,8 +206,7 @@ export class DeliveryDispatcher {
     for (let open = this.isolated.peek(); open !== undefined && this.left > 0; open = this.isolated.peek()) {
       const member = this.consumerFor(open);
       if (member === undefined) return;
-      const batch = this.batchOf(member);
-      const unrelated = member.port.kind === 'pool' ? member.inFlight - batch.length : 0;
+      const unrelated = member.port.kind === 'pool' ? member.inFlight - (this.batches.get(member)?.length ?? 0) : 0;
       const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has no batch limit');
       if (member.inFlight >= limit && this.drainTimer !== 'expired') {
         this.drain(member);
@@ -215,7 +215,7 @@ export class DeliveryDispatcher {
       this.stopDraining();
       this.isolated.shift();
       member.limit = Math.min(member.limit, limit);
-      this.assign(open, member, batch);
+      this.assign(open, member);
     }
   }
 
@@ -233,7 +233,7 @@ export class DeliveryDispatcher {
         const member = this.leastLoaded(by);
         if (member === undefined) break;
         events.shift();
-        this.assign(open, member, this.batchOf(member));
+        this.assign(open, member);
       }
   }
 
@@ -242,7 +242,7 @@ export class DeliveryDispatcher {
       const member = this.consumerFor(open);
       if (member === undefined) return;
       this.returned.shift();
-      this.assign(open, member, this.batchOf(member));
+      this.assign(open, member);
     }
   }
 
@@ -254,25 +254,18 @@ export class DeliveryDispatcher {
     while (this.left > spare) {
       const member = this.leastLoaded();
       if (member === undefined) return;
-      const batch = this.batchOf(member);
       for (let taken = 0; taken < share && this.left > spare && this.hasRoom(member); taken++)
-        this.assign(present(lanes.next(), 'too few events are ready'), member, batch);
+        this.assign(present(lanes.next(), 'too few events are ready'), member);
     }
   }
 
-  private batchOf(member: ConsumerState): OpenEvent[] {
-    const batch = this.batches.get(member) ?? [];
-    this.batches.set(member, batch);
-    return batch;
-  }
-
-  private assign(open: OpenEvent, member: ConsumerState, batch: OpenEvent[]): void {
+  private assign(open: OpenEvent, member: ConsumerState): void {
     this.left--;
     member.credit--;
     member.inFlight++;
     member.unsentBytes += open.size;
     if (open.history?.isIsolated === true) member.isolated++;
-    batch.push(open);
+    this.batches.set(member, pushed(this.batches.get(member) ?? [], open));
   }
 
   private consumerFor({ history }: OpenEvent): ConsumerState | undefined {
@@ -299,26 +292,28 @@ export class DeliveryDispatcher {
   }
 
   /** The events of a batch get consecutive ids in stream order. */
-  private send(member: ConsumerState, events: OpenEvent[]): void {
-    if (events.length === 0) return;
-    const { leases, plan } = this.options;
+  private readonly send = (events: OpenEvent[], member: ConsumerState): void => {
+    const { leases } = this.options;
     if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;
     const lease = this.newLease(member, false);
-    const deliveries = events
-      .sort((left, right) => left.counter - right.counter)
-      .map((open): Delivery => {
-        const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
-        return member.worker ? { claim: member.worker.claimFor(delivery.id), ...delivery } : delivery;
-      });
+    const deliveries = events.sort(byCounter).map((open): Delivery => {
+      const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
+      return member.worker ? { claim: member.worker.claimFor(delivery.id), ...delivery } : delivery;
+    });
     this.limiter?.sent(events, member);
-    const resume = (): void => {
-      member.isWaiting = false;
-      member.unsentBytes = 0;
-      plan();
-    };
     const taken = member.port.deliver(deliveries);
     member.isWaiting = taken !== undefined;
-    if (taken === undefined) resume();
-    else void taken.then(resume);
+    if (taken === undefined) this.resume(member);
+    else void taken.then(() => this.resume(member));
+  };
+
+  private resume(member: ConsumerState): void {
+    member.isWaiting = false;
+    member.unsentBytes = 0;
+    this.options.plan();
   }
+}
+
+function byCounter(left: OpenEvent, right: OpenEvent): number {
+  return left.counter - right.counter;
 }

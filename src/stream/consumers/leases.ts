@@ -1,5 +1,5 @@
 import { present } from '../../base/index.js';
-import type { Lease } from './consumer.js';
+import type { ConsumerState, Lease } from './consumer.js';
 import type { OpenEvent } from './open-event.js';
 
 /**
@@ -69,6 +69,12 @@ export class DeliveryLeases {
   get(id: number): OpenEvent | undefined {
     const number = id - this.firstId;
     return this.pages.get(pageOf(number))?.events[number % PAGE_EVENTS];
+  }
+
+  /** Returns the event of a delivery that this consumer may still answer. */
+  heldBy(member: ConsumerState, id: number): OpenEvent | undefined {
+    const open = this.get(id);
+    return open?.lease?.member === member && open.state === 'leased' ? open : undefined;
   }
 
   extend(open: OpenEvent, lease: Lease): void {

@@ -303,18 +303,17 @@ export class LocalGroup {
    * Appends a runner's progress. A stopped runner may still write its consumers' settlements until its successor
    * starts.
    */
-  private async appendFor(runner: Runner, ...entry: Parameters<AppendProgress>): ReturnType<AppendProgress> {
-    if (this.runner === undefined ? !this.stoppedWriters.has(runner) : this.runner !== runner)
-      throw new FlotillaError(
-        'DELIVERY_EXPIRED',
-        `consumer group "${this.name}" was changed; the events will be redelivered`,
-      );
+  private appendFor(runner: Runner, ...entry: Parameters<AppendProgress>): ReturnType<AppendProgress> {
+    if (this.runner === undefined ? !this.stoppedWriters.has(runner) : this.runner !== runner) {
+      const message = `consumer group "${this.name}" was changed; the events will be redelivered`;
+      return Promise.reject(new FlotillaError('DELIVERY_EXPIRED', message));
+    }
     const appended = this.options.append(...entry);
     const applied = appended.then(({ index }) => this.options.group.state.reached(index));
     this.writing.add(applied);
     const done = (): void => void this.writing.delete(applied);
     applied.then(done, done);
-    return await appended;
+    return appended;
   }
 }
 

@@ -1,4 +1,4 @@
-import { ignoreFailure, LIMITS, type Term } from '../../base/index.js';
+import { ignoreFailure, LIMITS, pushed, type Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type AttemptReport,
@@ -215,11 +215,11 @@ export class ProgressCommitter {
   }
 
   /** Writes the deferred changes now, if any. Resolves when they are committed or have failed. */
-  readonly hurry = async (): Promise<void> => {
+  readonly hurry = (): Promise<void> => {
     const { lastDeferred } = this;
-    if (lastDeferred === undefined) return;
+    if (lastDeferred === undefined) return Promise.resolve();
     void this.write();
-    await lastDeferred.catch(ignoreFailure);
+    return lastDeferred.catch(ignoreFailure);
   };
 
   /** Call when an event may be waiting for the deferred changes. */
@@ -234,7 +234,9 @@ export class ProgressCommitter {
   }
 
   private enqueue(changes: Changes): Promise<void> {
-    return new Promise((resolve, reject) => void this.waiting.push({ changes, resolve, reject }));
+    return new Promise((resolve, reject) => {
+      this.waiting = pushed(this.waiting, { changes, resolve, reject });
+    });
   }
 
   /** Like {@link commit}, but commits the changes atomically with a batch. */
@@ -260,7 +262,8 @@ export class ProgressCommitter {
     this.isWriting = true;
     while (this.isDue) {
       if (this.eagerWrites > 0) this.eagerWrites--;
-      const written = this.waiting.splice(0);
+      const written = this.waiting;
+      this.waiting = [];
       const changes = written.map((each) => each.changes);
       const passed = merged(this.passes);
       const passes = this.passes.length;
@@ -269,7 +272,7 @@ export class ProgressCommitter {
       const { position } = this;
       try {
         await this.append(this.encoded(changes, settled, position, passed));
-        this.passes.splice(0, passes);
+        if (passes > 0) this.passes.splice(0, passes);
         this.committed = position;
         for (const { resolve } of written) resolve();
       } catch (error) {
@@ -298,9 +301,20 @@ export class ProgressCommitter {
     const replayed = [...passed.replayed];
     const deferred: NamespaceCursor[] = [];
     const detached: CounterRange[] = [];
+    const failed: FailedEvent[] = [];
+    const reports: AttemptReport[] = [];
+    let rateUsage: RateUsage | undefined;
+    let acknowledged = 0;
+    let parked = 0;
     let postponed = 0;
-    for (const { settled: events, retried, isPostponed } of changes) {
-      if (isPostponed === true) postponed++;
+    for (const change of changes) {
+      const { settled: events, retried, report } = change;
+      failed.push(...change.failed);
+      if (report !== undefined) reports.push(quotesErased(change) ? purgedReport(report, true) : report);
+      rateUsage ??= change.rateUsage;
+      acknowledged += change.acknowledged;
+      parked += change.parked;
+      if (change.isPostponed === true) postponed++;
       for (const { copies, reloadedFor, counter, isDetached } of events) {
         if (copies !== undefined) replayed.push(copies);
         else if (isDetached) detached.push([counter, counter]);
@@ -311,8 +325,6 @@ export class ProgressCommitter {
       if (retried?.reloadedFor !== undefined) deferred.push([retried.reloadedFor, retried.counter]);
     }
     deferred.push(...passed.cursors);
-    const reports = changes.flatMap(reportOf);
-    const rateUsage = changes.find((change) => change.rateUsage)?.rateUsage;
     const payload = encodeProgress({
       group: name,
       generation,
@@ -321,29 +333,27 @@ export class ProgressCommitter {
       settled: (passed.gaps.length === 0 ? settled : mergeRanges([...settled, ...passed.gaps])).filter(
         ([, last]) => last > position,
       ),
-      ...(replayed.length === 0 ? {} : { replayed }),
+      ...(replayed.length > 0 && { replayed }),
       ...(passed.expired.length > 0 && { expired: passed.expired }),
       ...(passed.discarded.length > 0 && { discarded: passed.discarded }),
-      failed: changes.flatMap(({ failed }) => failed),
-      acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
-      parked: changes.reduce((sum, { parked }) => sum + parked, 0),
+      failed,
+      acknowledged,
+      parked,
       skipped: passed.skipped,
       ...(passed.skipped > 0 && this.skippedMs !== undefined && { skippedMs: this.skippedMs }),
       ...(passed.countedBefore > 0 && { countedBefore: passed.countedBefore }),
       ...(rateUsage && { rateUsage }),
-      ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
-      ...(detached.length === 0 ? {} : { detached: mergeRanges(detached) }),
+      ...(deferred.length > 0 && { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
+      ...(detached.length > 0 && { detached: mergeRanges(detached) }),
       ...(postponed > 0 && { postponed }),
-      ...(reports.length === 0 ? {} : { reports }),
+      ...(reports.length > 0 && { reports }),
     });
     return { term: this.term, group: name, generation, payload };
   }
 }
 
-function reportOf({ report, settled, retried }: Changes): AttemptReport[] {
-  if (report === undefined) return [];
-  const isErased = retried?.isErased === true || settled.some((open) => open.isErased);
-  return [isErased ? purgedReport(report, true) : report];
+function quotesErased({ settled, retried }: Changes): boolean {
+  return retried?.isErased === true || settled.some((open) => open.isErased);
 }
 
 function merged(passes: readonly Passed[]): Passed {
@@ -365,7 +375,8 @@ function merged(passes: readonly Passed[]): Passed {
  * runner drops them.
  */
 function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; count: number; settled: CounterRange[] } {
-  const events = changes.flatMap(({ settled }) => settled);
+  let events: OpenEvent[] = [];
+  for (const { settled } of changes) for (const open of settled) events = pushed(events, open);
   const settled = rangesOf(events);
   if (!events.some(({ isCarried }) => isCarried)) return { ranges: settled, count: events.length, settled };
   const open = events.filter(({ isCarried }) => !isCarried);
@@ -377,12 +388,12 @@ function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; co
  * events settle no range.
  */
 function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
-  const ranges: [number, number][] = [];
+  let ranges: [number, number][] = [];
   for (const { first, counter, copies, reloadedFor, isDetached } of events) {
     if (copies !== undefined || reloadedFor !== undefined || isDetached) continue;
     const before = ranges.at(-1);
     if (before?.[1] === first - 1) before[1] = counter;
-    else ranges.push([first, counter]);
+    else ranges = pushed(ranges, [first, counter]);
   }
   return ranges.length > 1 ? mergeRanges(ranges) : ranges;
 }

@@ -1,4 +1,4 @@
-import { andThen } from '../../async/index.js';
+import { andThen, Wakeup } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
@@ -71,7 +71,7 @@ export class GroupReadAhead {
   private fullTimer: Timer | undefined;
   /** Due retries take turns with other reads, so that neither starves. */
   private hasJustLoaded = false;
-  private resume: (() => void) | undefined;
+  private readonly sleep = new Wakeup();
   /** The callers of {@link fill} that are waiting. */
   private readonly filling: (() => void)[] = [];
   /** Whether a call of {@link fill} has completed. */
@@ -92,9 +92,7 @@ export class GroupReadAhead {
 
   /** Call when the log, the consumers or the free memory may have changed. */
   readonly wake = (): void => {
-    if (this.resume === undefined || !this.hasWork) return;
-    this.resume();
-    this.resume = undefined;
+    if (this.sleep.isAwaited && this.hasWork) this.sleep.wake();
   };
 
   /** Reads ahead even without consumers. Resolves when there is nothing more to read or no room for it. */
@@ -141,7 +139,7 @@ export class GroupReadAhead {
 
   /** Passes the events that did not match. Returns false during a read, which does that itself. */
   passUnmatched(): boolean {
-    if (this.resume === undefined) return false;
+    if (!this.sleep.isAwaited) return false;
     this.feed.skipUnmatched();
     // Removed events must first be counted, which the loop does.
     if (firstOf(this.options.log.group).firstCounter === this.firstCounter)
@@ -189,16 +187,15 @@ export class GroupReadAhead {
         this.hasJustLoaded = false;
         this.endStarving();
         this.endFull();
-        await this.read();
+        const reading = this.read();
+        if (reading !== undefined) await reading;
         if (log.slices.isDue) await log.slices.next();
       } else if (!wantsEvents || !this.makeRoom()) {
         if (wantsEvents) this.options.progress.unblock();
         if (this.isBlocked) this.watchFull();
         if (this.followsAlone) this.feed.stopFollowing();
-        await new Promise<void>((resolve) => {
-          this.resume = resolve;
-          this.filled();
-        });
+        this.filled();
+        await this.sleep.wait();
       } else await this.commit();
     }
   }
@@ -332,7 +329,7 @@ export class GroupReadAhead {
     return andThen(memory.reading(reading), (events) => {
       this.cover(events);
       this.add(events);
-      for (const [key, counter] of settled ?? []) lanes.overtaken(key, counter);
+      if (settled !== undefined) for (const [key, counter] of settled) lanes.overtaken(key, counter);
     });
   }
 

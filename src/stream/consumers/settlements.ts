@@ -1,4 +1,4 @@
-import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS, present } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
@@ -79,31 +79,18 @@ export class Settlements {
     }
     if (member.lostInSilence > 0) this.options.plan();
     member.lostInSilence = 0;
-    const expired: number[] = [];
-    const find = (id: number): OpenEvent | undefined => {
-      const open = this.leases.get(id);
-      if (open?.lease?.member === member && open.state === 'leased') return open;
-      if (batch !== undefined)
-        throw new FlotillaError(
-          'DELIVERY_EXPIRED',
-          `this consumer no longer holds delivery ${id}; nothing was appended`,
-        );
-      expired.push(id);
-      return undefined;
-    };
-    const settled = acknowledged.map(find).filter((open) => open !== undefined);
-    if (batch !== undefined && settled.some(({ isErased }) => isErased))
-      throw new FlotillaError(
-        'CONDITION_FAILED',
-        'the delivered event was erased, so nothing was appended; acknowledge it without a response',
-        { reason: 'EVENTS_ERASED' },
-      );
-    const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
-    if (extended.length > 0) this.extend(member, extended.map(find), new Set(settlement.held));
+    const expired = ids.filter((id) => this.leases.heldBy(member, id) === undefined);
+    const held = expired.length === 0 ? acknowledged : acknowledged.filter((id) => this.leases.heldBy(member, id));
+    const settled = held.map((id) => present(this.leases.get(id), 'the delivery has no lease'));
+    if (batch !== undefined) requireRespondable(held.length === acknowledged.length ? settled : [], expired);
+    if (extended.length > 0) this.extend(member, settlement);
     member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
-    const nacks = failures.map(({ open, refusal }) => open && this.refuse(open, refusal, settlement));
-    const refusing = nacks.length === 0 ? undefined : Promise.all(nacks);
-    const acknowledging = this.acknowledge(member, settled, settlement, refusing);
+    const refusing =
+      refused.length === 0 ? undefined : Promise.all(refused.map((each) => this.refuse(member, each, settlement)));
+    for (const open of settled) open.moveTo('settling');
+    if (settled.length > 0) this.dispatcher.limiter?.started(settled);
+    const isEmpty = batch === undefined && settled.length === 0;
+    const acknowledging = isEmpty ? undefined : this.commitAcknowledged(member, settled, settlement, refusing);
     if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
     const place = await acknowledging;
     if (member.worker !== undefined && extended.length > 0) await this.confirmRenewal();
@@ -211,24 +198,13 @@ export class Settlements {
       throw new FlotillaError('NOT_LEADER', 'the leases were not renewed, because the leader changed; join again');
   }
 
-  private extend(member: ConsumerState, events: readonly (OpenEvent | undefined)[], held: ReadonlySet<number>): void {
+  private extend(member: ConsumerState, settlement: Settlement): void {
+    const events = settlement.extended.flatMap((id) => this.leases.heldBy(member, id) ?? []);
+    const held = new Set(settlement.held);
     const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
-    for (const open of events)
-      if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
-    this.dispatcher.limiter?.started(events.flatMap((open) => (open?.lease === started ? open : [])));
+    for (const open of events) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
+    this.dispatcher.limiter?.started(events.filter(({ lease }) => lease === started));
     this.scheduleExpiry();
-  }
-
-  private acknowledge(
-    member: ConsumerState,
-    settled: readonly OpenEvent[],
-    settlement: Settlement,
-    refusing: Promise<unknown> | undefined,
-  ): Promise<Proposed | undefined> | undefined {
-    if (settlement.batch === undefined && settled.length === 0) return undefined;
-    for (const open of settled) open.moveTo('settling');
-    this.dispatcher.limiter?.started(settled);
-    return this.commitAcknowledged(member, settled, settlement, refusing);
   }
 
   private async commitAcknowledged(
@@ -237,7 +213,7 @@ export class Settlements {
     { batch, report, isDeferrable = false }: Partial<Settlement>,
     refusing?: Promise<unknown>,
   ): Promise<Proposed | undefined> {
-    const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
+    const changes = { settled, failed: NO_CHANGES.failed, acknowledged: settled.length, parked: 0, report };
     const deferred = isDeferrable && batch === undefined && !this.workingSet.waitsFor(settled) ? settled.length : 0;
     member.deferred += deferred;
     let place: Proposed | undefined;
@@ -255,13 +231,7 @@ export class Settlements {
         await new Promise<void>((resolve) => this.options.clock.after(OVERLOAD_RETRY_MS, resolve));
         return await this.commitAcknowledged(member, settled, { report });
       }
-      // The consumer keeps the events and may settle them again.
-      for (const open of settled) {
-        open.moveTo('leased');
-        if (error instanceof FlotillaError && error.retryable) this.excused.set(open, open.delivery);
-        if (batch !== undefined && this.awaitsSpace(error)) this.options.space.add(open);
-      }
-      this.renew(settled);
+      this.leaseAgain(settled, error, batch !== undefined);
       throw error;
     } finally {
       member.deferred -= deferred;
@@ -272,12 +242,24 @@ export class Settlements {
     return place;
   }
 
+  /** The consumer keeps the events of a failed commit, and may settle them again. */
+  private leaseAgain(settled: readonly OpenEvent[], error: unknown, hasBatch: boolean): void {
+    for (const open of settled) {
+      open.moveTo('leased');
+      if (error instanceof FlotillaError && error.retryable) this.excused.set(open, open.delivery);
+      if (hasBatch && this.awaitsSpace(error)) this.options.space.add(open);
+    }
+    this.renew(settled);
+  }
+
   private renew(events: readonly OpenEvent[]): void {
     for (const open of events) this.leases.extend(open, this.dispatcher.newLease(leaseOf(open).member, true));
     this.scheduleExpiry();
   }
 
-  private refuse(open: OpenEvent, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> {
+  private refuse(member: ConsumerState, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> | undefined {
+    const open = this.leases.heldBy(member, refusal.id);
+    if (open === undefined) return undefined;
     if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open, refusal.isDeclined === true);
     const committed = this.nack(open, refusal, report);
     if (this.workingSet.expiresInBackoff(open)) onLongDelay?.();
@@ -376,6 +358,15 @@ export class Settlements {
     // A lease does not end while its acknowledgement is being committed.
     this.renew(ending.filter(({ state }) => state === 'settling'));
   }
+}
+
+/** A settlement with a batch is atomic. */
+function requireRespondable(settled: readonly OpenEvent[], [id]: readonly number[]): void {
+  const erased = 'the delivered event was erased, so nothing was appended; acknowledge it without a response';
+  if (settled.some(({ isErased }) => isErased))
+    throw new FlotillaError('CONDITION_FAILED', erased, { reason: 'EVENTS_ERASED' });
+  if (id !== undefined)
+    throw new FlotillaError('DELIVERY_EXPIRED', `this consumer no longer holds delivery ${id}; nothing was appended`);
 }
 
 /** Optimized for ascending ids, because events are nearly always settled in delivery order. */

@@ -1,4 +1,4 @@
-import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
+import { LIMITS, type LogIndex, logIndex, present, pushed } from '../../base/index.js';
 import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
 import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../wire/index.js';
 
@@ -34,9 +34,9 @@ export class Match {
   }
 
   get events(): Event[] {
-    const events: Event[] = [];
+    let events: Event[] = [];
     for (const { batch, selection } of this.parts)
-      for (const position of positionsOf(selection, batch.body.count)) events.push(batch.eventAt(position));
+      for (const position of positionsOf(selection, batch.body.count)) events = pushed(events, batch.eventAt(position));
     return events;
   }
 }
@@ -48,11 +48,12 @@ export class MatchStep {
   readonly next: LogIndex;
   /** Whether the step ends because of its size. */
   readonly isFull: boolean;
+  private batches: StoredBatch[] | undefined;
   private decoded: { readonly events: readonly Event[]; readonly bytes: number } | undefined;
 
   /** Takes matches from the start of `queue`, up to the record `last`. The first one must qualify. */
   constructor(queue: readonly Match[], last: LogIndex) {
-    const matches: Match[] = [];
+    let matches: Match[] = [];
     let [bytes, events] = [0, 0];
     let isFull = false;
     for (const match of queue) {
@@ -62,7 +63,7 @@ export class MatchStep {
       events += match.record.eventCount;
       isFull = matches.length > 0 && (bytes > LIMITS.readResponseBytes || events > LIMITS.matchedRecordEvents);
       if (isFull) break;
-      matches.push(match);
+      matches = pushed(matches, match);
     }
     this.matches = matches;
     this.next = logIndex(present(matches.at(-1), 'a step has no match').record.index + 1);
@@ -71,12 +72,14 @@ export class MatchStep {
 
   /** The matching batches in their stored form, or undefined if the filter selects only a part of one. */
   get wholeBatches(): StoredBatch[] | undefined {
-    const batches: StoredBatch[] = [];
+    if (this.batches !== undefined) return this.batches;
+    let batches: StoredBatch[] = [];
     for (const { parts } of this.matches)
       for (const { batch, selection } of parts) {
         if (selection !== 'all') return undefined;
-        batches.push(batch.stored);
+        batches = pushed(batches, batch.stored);
       }
+    this.batches = batches;
     return batches;
   }
 

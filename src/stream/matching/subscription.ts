@@ -1,4 +1,4 @@
-import { type LogIndex, logIndex } from '../../base/index.js';
+import { type LogIndex, logIndex, pushed } from '../../base/index.js';
 import type { Filter } from '../../wire/index.js';
 import type { MatchMemory } from '../context/match-memory.js';
 import { type Match, MatchStep } from './matches.js';
@@ -101,7 +101,8 @@ export class Subscription {
   /** Called by the matcher, before it counts the record as matched. */
   add(match: Match): void {
     if (match.record.index < this.cursor) return;
-    if (this.queue.push(match) === 1) {
+    this.queue = pushed(this.queue, match);
+    if (this.queue.length === 1) {
       this.log.memory.hold(this);
       this.schedule(match.record.index);
     }
