@@ -6,12 +6,8 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
   try {
     return await call();
   } catch (error) {
-    return failInCallback(error);
+    throw new CallbackFailure(error);
   }
-}
-
-export function failInCallback(error: unknown): never {
-  throw new CallbackFailure(error);
 }
 
 /**
@@ -44,16 +40,19 @@ export class ApplicationCalls {
 
   /** Throws a CallbackFailure if the call fails or runs out of time. */
   call<Result>(call: () => Result): Promise<Awaited<Result>> {
-    return this.limited(call).catch(failInCallback);
+    return callApplication(() => this.limited(call()));
   }
 
   /**
    * Like {@link call}, but also fails if the epoch ends during the work, because the aborted signal may have made the
-   * work return early.
+   * work return early. Errors are not wrapped, and only asynchronous work has a promise.
    */
-  complete(work: () => unknown): Promise<void> {
-    this.requireActive();
-    return this.limited(work).then(this.requireActive);
+  complete(work: () => unknown): Promise<void> | void {
+    const { signal } = this;
+    signal.throwIfAborted();
+    const result = work();
+    const mayBeThenable = typeof result === 'object' || typeof result === 'function';
+    return mayBeThenable ? this.limited(result).then(() => signal.throwIfAborted()) : signal.throwIfAborted();
   }
 
   close(reason: unknown): void {
@@ -63,14 +62,11 @@ export class ApplicationCalls {
     this.expire();
   }
 
-  private readonly requireActive = (): void => this.signal.throwIfAborted();
-
-  private limited<Result>(call: () => Result): Promise<Awaited<Result>> {
+  private limited<Result>(result: Result): Promise<Awaited<Result>> {
     return new Promise((resolve, reject) => {
-      const result = Promise.resolve(call());
       const forget = (): void => void this.running.delete(reject);
       this.running.add(reject);
-      result.then(resolve, reject).then(forget, forget);
+      Promise.resolve(result).then(resolve, reject).then(forget, forget);
       // A call that has already returned keeps its result.
       if (this.isExpired) queueMicrotask(() => this.expire());
     });

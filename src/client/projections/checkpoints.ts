@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import { type ApplicationCalls, failInCallback } from './application-calls.js';
+import type { ApplicationCalls } from './application-calls.js';
 import { type Lease, Superseded } from './lease.js';
 import { counterOf, type Status } from './projection-info.js';
 import type { CheckpointStore } from './projection-options.js';
@@ -10,7 +10,7 @@ import { isReplaying } from './replay.js';
 export type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
 
 /** Wraps all application code that runs for one batch. */
-export type Around = (run: () => unknown) => Promise<unknown>;
+export type Around = (run: () => unknown) => unknown;
 
 /** The position from which an epoch starts to read. */
 export interface Start {
@@ -32,7 +32,7 @@ export interface Checkpoints<Transaction> {
   verify(): Promise<void>;
 }
 
-const DIRECTLY: Around = async (run) => await run();
+const DIRECTLY: Around = (run) => run();
 
 /** Commits the checkpoint to Flotilla after the work. A crash between the two causes the work to be repeated. */
 export class FlotillaCheckpoints implements Checkpoints<undefined> {
@@ -53,14 +53,22 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
   }
 
   async clear(reset: Work<undefined>): Promise<void> {
-    await this.perform(reset, DIRECTLY);
+    await this.lease.requireValid();
+    if (reset !== undefined) await this.calls.call(() => this.calls.complete(() => reset(undefined)));
   }
 
   async advance(position: string, work?: Work<undefined>, around = DIRECTLY, events = 0): Promise<void> {
     const { lease } = this;
     const limit = lease.defersCommits ? this.repeatLimit : 0;
     if (lease.uncommittedEvents + events > limit) await lease.flush();
-    await this.perform(work, around);
+    const confirming = lease.requireValid();
+    if (confirming !== undefined) await confirming;
+    try {
+      const running = work && around(() => this.calls.complete(() => work(undefined)));
+      if (running !== undefined) await running;
+    } catch (error) {
+      throw new CallbackFailure(error);
+    }
     const uncommitted = lease.uncommittedEvents + events;
     // Committing at half the limit usually keeps later batches from waiting.
     lease.commit(position, events, uncommitted >= limit / 2);
@@ -70,12 +78,6 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
   /** Does nothing, because each renewal of the lease verifies this checkpoint. */
   async verify(): Promise<void> {
     this.lease.signal.throwIfAborted();
-  }
-
-  private perform(work: Work<undefined>, around: Around): Promise<unknown> | undefined {
-    const { calls } = this;
-    const run = () => work && around(() => calls.complete(() => work(undefined))).catch(failInCallback);
-    return this.lease.requireValid()?.then(run) ?? run();
   }
 }
 
