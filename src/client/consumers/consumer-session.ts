@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, pushed, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { responseTimeoutError } from '../../rpc/index.js';
@@ -85,7 +85,7 @@ export class ConsumerSession {
     this.endWith = resolve;
   });
   private readonly requests = new Map<string, PendingRequest>();
-  private readonly batches = new Map<Verb, Batch>();
+  private batches: Partial<Record<Verb, Batch>> = {};
   /** The reasons for the deliveries in the batch of `decline`. */
   private readonly declineReasons = new Map<number, string>();
   /** The most recently cancelled deliveries, whose acknowledgements may be in flight. */
@@ -195,18 +195,16 @@ export class ConsumerSession {
    * rejects.
    */
   answer(verb: Verb, id: number): Promise<Failures> {
-    let batch = this.batches.get(verb);
-    if (batch === undefined) {
-      let resolve: Batch['resolve'] = () => undefined;
-      const result = new Promise<Failures>((settle) => {
-        resolve = settle;
-      });
-      batch = { ids: [], result, resolve };
-      this.batches.set(verb, batch);
-      this.flushTask.schedule();
-    }
-    batch.ids.push(id);
-    return batch.result;
+    const batch = this.batches[verb];
+    batch?.ids.push(id);
+    if (batch !== undefined) return batch.result;
+    let resolve!: Batch['resolve'];
+    const result = new Promise<Failures>((settle) => {
+      resolve = settle;
+    });
+    this.batches[verb] = { ids: [id], result, resolve };
+    this.flushTask.schedule();
+    return result;
   }
 
   answerAll(verb: Verb, ids: readonly number[]): Promise<Failures> {
@@ -379,16 +377,18 @@ export class ConsumerSession {
   }
 
   private flush(): void {
-    for (const verb of VERBS) {
-      const batch = this.batches.get(verb);
-      if (batch === undefined) continue;
-      const answers = this.answersOf(verb, batch.ids);
-      this.submit({ answers }, (outcome) => batch.resolve(this.failuresOf(verb, batch.ids, outcome)));
-    }
-    this.batches.clear();
+    const { batches } = this;
+    this.batches = {};
+    for (const verb of VERBS) if (batches[verb] !== undefined) this.sendBatch(verb, batches[verb]);
     if (this.declineReasons.size > 0) this.declineReasons.clear();
     const credit = this.takeCredit();
     if (credit > 0) this.call?.send({ request: undefined, credit });
+  }
+
+  private sendBatch(verb: Verb, { ids, resolve }: Omit<Batch, 'result'>): void {
+    // An old node would redeliver a released event to this consumer, and count another attempt when the session ends.
+    if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') resolve(NO_FAILURES);
+    else this.submit({ answers: this.answersOf(verb, ids) }, (outcome) => resolve(this.failuresOf(verb, ids, outcome)));
   }
 
   private failuresOf(verb: Verb, ids: readonly number[], outcome: Outcome): Failures | Promise<Failures> {
@@ -399,10 +399,8 @@ export class ConsumerSession {
         expiredIds.length > 0 ? expiredIds.map((id) => [id, this.expiryOf(id)]) : ids.map((id) => [id, failure]),
       );
     // An old node rejects the whole request if one lease has expired.
-    const each = ids.map(async (id) => [
-      ...(await this.failuresOf(verb, [id], await this.request({ answers: this.answersOf(verb, [id]) }))),
-    ]);
-    return Promise.all(each).then((failures) => new Map(failures.flat()));
+    const each = ids.map((id) => new Promise<Failures>((resolve) => this.sendBatch(verb, { ids: [id], resolve })));
+    return Promise.all(each).then((failures) => new Map(failures.flatMap((some) => [...some])));
   }
 
   private expiryOf(id: number): FlotillaError {
@@ -478,11 +476,11 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
 
 /** Encodes consecutive delivery ids as one range, and drops duplicates. */
 function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
-  const answers: proto.Answer[] = [];
+  let answers: proto.Answer[] = [];
   for (const deliveryId of ids.length > 1 ? ids.toSorted((left, right) => left - right) : ids) {
     const last = answers.at(-1);
     if (last !== undefined && deliveryId <= last.deliveryId + last.more + 1) last.more = deliveryId - last.deliveryId;
-    else answers.push({ deliveryId, more: 0, outcome });
+    else answers = pushed(answers, { deliveryId, more: 0, outcome });
   }
   return answers;
 }

@@ -247,3 +247,24 @@ test('an acknowledgement that a responsive node never confirms has an unknown ou
   }
   assert.fail('the event was not delivered');
 });
+
+test('a stopping worker releases no job to an old node, which would count another attempt', async (context) => {
+  const outcomes: unknown[] = [];
+  const address = await serve(context, async (stream, call) => {
+    call.sendHeaders();
+    await stream.receive(({ request }) => {
+      if (request?.$case === 'join') {
+        void stream.send(response('joined', GROUP));
+        return stream.send(response('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT }] }));
+      }
+      if (request?.$case !== 'settlement') return undefined;
+      const { requestId, answers } = request.value;
+      outcomes.push(...answers.map(({ outcome }) => outcome?.$case));
+      return stream.send(response('settled', { requestId, outcome: undefined, expiredIds: [] }));
+    });
+  });
+  const stopping = new AbortController();
+  const hang = (): Promise<never> => new Promise(() => stopping.abort());
+  await clientOf(context, address).group('billing').run(hang, { signal: stopping.signal, stopTimeoutMs: 10 });
+  assert.ok(!outcomes.includes('retry'), String(outcomes));
+});
