@@ -66,50 +66,46 @@ export interface IndexedConfiguration {
  * log: truncation restores the previous value, and compaction drops superseded ones.
  */
 export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
-  private history: Indexed[];
+  /** All retained values, oldest first. */
+  all: readonly Indexed[];
+  latest: Indexed;
 
   /** `history` is sorted by index. Its first element is at or before the start of the log and is never truncated. */
   constructor(history: readonly Indexed[]) {
-    assert(history.length > 0, 'the history must have an initial entry');
-    this.history = [...history];
-  }
-
-  /** All retained values, oldest first. */
-  get all(): readonly Indexed[] {
-    return this.history;
-  }
-
-  get latest(): Indexed {
-    return present(this.history.at(-1), 'the history is empty');
+    this.all = [...history];
+    this.latest = present(history.at(-1), 'the history must have an initial entry');
   }
 
   /** Returns the value in effect at `index`, or the oldest one if `index` precedes it. */
   asOf(index: LogIndex): Indexed {
-    return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'the history is empty');
+    return present(this.all.findLast((each) => each.index <= index) ?? this.all[0], 'the history is empty');
   }
 
   /** Returns the value in effect at `index` and all later ones. */
   since(index: LogIndex): Indexed[] {
-    return this.history.slice(this.history.indexOf(this.asOf(index)));
+    return this.all.slice(this.all.indexOf(this.asOf(index)));
   }
 
   append(next: Indexed): void {
     assert(next.index > this.latest.index, 'history entries must be added in index order');
-    this.history.push(next);
+    this.all = [...this.all, next];
+    this.latest = next;
   }
 
   truncateAfter(index: LogIndex): void {
-    while (this.history.length > 1 && this.latest.index > index) this.history.pop();
+    this.latest = this.asOf(index);
+    this.all = this.all.slice(0, this.all.indexOf(this.latest) + 1);
   }
 
   /** Drops the values that were superseded at or before `index`, after the log was compacted. */
   compactThrough(index: LogIndex): void {
-    this.history = this.since(index);
+    this.all = this.since(index);
   }
 
   /** Resets to the value in effect at a snapshot that replaced the log. */
   replaceWith(configuration: Indexed): void {
-    this.history = [configuration];
+    this.all = [configuration];
+    this.latest = configuration;
   }
 }
 

@@ -51,9 +51,8 @@ function rejectAppend(server: ServerState, leader: ActorId, message: Append): vo
  */
 function appendMissing(server: ServerState, entries: readonly EntryInfo[]): void {
   const { log } = server;
-  const firstMissing = entries.findIndex((entry) => !log.matches(entry.index, entry.term));
-  if (firstMissing === -1) return;
-  for (const entry of entries.slice(firstMissing)) {
+  for (const entry of entries) {
+    if (log.matches(entry.index, entry.term)) continue;
     if (entry.index <= log.lastIndex) truncateAfter(server, logIndex(entry.index - 1));
     server.output.acceptedFrom ??= entry.index;
     log.append(entry.index, entry.term);
@@ -176,7 +175,7 @@ export function expectCommits(server: ServerState): boolean {
 }
 
 export function followLeader(server: ServerState, leader: ActorId): void {
-  assert(server.role.name !== 'leader', `two leaders in term ${server.term}: ${server.self} and ${leader}`);
+  if (server.role.name === 'leader') assert(false, `two leaders in term ${server.term}: ${server.self} and ${leader}`);
   server.leaderlessTerms = 0;
   server.becomeFollower(server.term, leader);
   server.leaderHeardMs = server.nowMs;

@@ -87,9 +87,9 @@ function trackMembers(server: ServerState, role: LeaderRole): void {
 }
 
 /** Stops replicating to removed members. They get the log until their removal commits, so that they learn of it. */
-function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
+function forgetFormerMembers(server: ServerState, role: LeaderRole, configuration: Configuration): void {
   for (const actor of role.progress.keys()) {
-    if (isMember(server.configuration, actor)) continue;
+    if (isMember(configuration, actor)) continue;
     sendFinalCommitNotices(server, role);
     role.progress.delete(actor);
   }
@@ -139,7 +139,7 @@ export function advanceMembershipChange(server: ServerState, role: LeaderRole): 
     appendConfiguration(server, role, leaveJoint(configuration));
     return;
   }
-  forgetFormerMembers(server, role);
+  forgetFormerMembers(server, role, configuration);
   if (!isVoter(configuration, server.self)) {
     stepDownAfterRemoval(server, role);
   } else if (configuration.learners.length > 0) {
@@ -209,7 +209,7 @@ export function fillAppend(
   if (!progress.mayAppend(server.settings.replicationWindow) || progress.needsSnapshot(server.log.beginIndex))
     return undefined;
   const previousTerm = server.log.termAt(plan.previousIndex);
-  assert(previousTerm !== undefined, `the entry before ${progress.nextIndex} is not in the log`);
+  if (previousTerm === undefined) assert(false, `the entry before ${progress.nextIndex} is not in the log`);
   const lastIndex = entries.at(-1)?.index ?? plan.previousIndex;
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
   progress.sent(lastIndex, bytes, server.nowMs);
@@ -234,10 +234,8 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
     progress.probeFrom(logIndex(possibleMatchIndex(server, message) + 1));
     return;
   }
-  assert(
-    message.index <= server.log.lastIndex,
-    `node ${from} acknowledged entry ${message.index}, which this leader does not have`,
-  );
+  if (message.index > server.log.lastIndex)
+    assert(false, `node ${from} acknowledged entry ${message.index}, which this leader does not have`);
   progress.acknowledged(message.index, server.nowMs, message.unapplied);
   progress.isPassive = message.passive === true;
   advanceCommit(server, role);
