@@ -212,7 +212,7 @@ export class Members {
   onTurn(): void {
     // The leader's first append after the disk has recovered sets the real target.
     if (this.parts.core.isBlockedByDisk) this.catchUpIndex = Number.POSITIVE_INFINITY;
-    if (this.latest === this.seen) return;
+    if (this.parts.core.configuration === this.seen) return;
     this.seen = this.latest;
     this.checkIdentity();
     this.parts.roles.wake();

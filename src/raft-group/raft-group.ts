@@ -35,8 +35,8 @@ export interface GroupListener {
   /** Called at the end of each turn, when any state may have changed. */
   turned?(): void;
   /**
-   * Called after {@link turned} if the commit index, the applied state, the start of the log, the role, the term or
-   * the leader has changed, and while the leader lacks disk space. Most turns change none of these.
+   * Called after {@link turned} if the commit index, the applied state, the start of the log, the role, the term, the
+   * leader or a link has changed, and while a lack of disk space blocks this replica. Most turns change none of these.
    */
   changed?(): void;
   /** Called on the leader after the nodes' clocks were compared. */
@@ -80,7 +80,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
   /** The sum of the indexes that {@link GroupListener.changed} reports. Each of them only grows. */
   private seenProgress = -1;
-  private wasShortOfSpace = false;
+  /** Whether the next turn must report a change that the indexes and the role do not show. */
+  private owesChange = false;
   private stopped = false;
   private diverged: Divergence | undefined;
 
@@ -404,6 +405,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     const { core, clock, inbox } = this.parts;
     if (state === 'open') this.unreachable.delete(peer);
     else this.unreachable.add(peer);
+    this.owesChange = true;
     inbox.post(() => core.linkChanged(peer, state, clock.nowMs()));
   }
 
@@ -518,10 +520,10 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   private notifyListeners(hasNewRole: boolean): void {
     const progress = this.core.commitIndex + this.state.appliedIndex + this.parts.log.begin.index;
-    const isShortOfSpace = this.core.diskShortage('events') !== undefined;
-    const hasChanged = hasNewRole || progress !== this.seenProgress || isShortOfSpace || this.wasShortOfSpace;
+    const isShortOfSpace = this.core.isBlockedByDisk || this.core.diskShortage('events') !== undefined;
+    const hasChanged = hasNewRole || progress !== this.seenProgress || isShortOfSpace || this.owesChange;
     this.seenProgress = progress;
-    this.wasShortOfSpace = isShortOfSpace;
+    this.owesChange = isShortOfSpace;
     for (const listener of this.listeners) {
       listener.turned?.();
       if (hasChanged) listener.changed?.();
@@ -558,8 +560,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     const settledIndex = logIndex(Math.min(commitIndex, durableIndex));
     stored.recordCommitIndex(settledIndex);
     // A leader's own proposals are limited in number, and a proposer may read the state as soon as it has its result.
-    if (this.isEstablishedLeader) this.state.advance(settledIndex);
-    else this.state.catchUp(settledIndex);
+    if (settledIndex > this.state.appliedIndex) this.state.advance(settledIndex, !this.isEstablishedLeader);
     this.proposer.applied(this.state.appliedIndex);
     log.evict(settledIndex);
     const limit = core.isBlockedByDisk ? commitIndex : undefined;

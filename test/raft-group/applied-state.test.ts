@@ -131,7 +131,7 @@ function catchingUp(...boundaries: number[]): Applying {
     machine.appliedIndex = index;
     clock.stall(1);
   };
-  inbox.open({ turn: () => state.catchUp(logIndex(100)), failed: (error) => assert.fail(String(error)) });
+  inbox.open({ turn: () => state.advance(logIndex(100), true), failed: (error) => assert.fail(String(error)) });
   inbox.post();
   return applying;
 }

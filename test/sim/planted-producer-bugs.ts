@@ -63,12 +63,13 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
         const next = queue.next.bind(queue);
         queue.next = () => {
           const real = state.appliedIndex;
-          if (real >= (coreOf(stream).noopIndex ?? real)) return next();
-          Object.defineProperty(state, 'appliedIndex', { configurable: true, get: () => coreOf(stream).noopIndex });
+          const { noopIndex = real } = coreOf(stream);
+          if (real >= noopIndex) return next();
+          state.appliedIndex = noopIndex;
           try {
             return next();
           } finally {
-            Reflect.deleteProperty(state, 'appliedIndex');
+            state.appliedIndex = real;
           }
         };
       },

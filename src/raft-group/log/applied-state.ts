@@ -38,6 +38,9 @@ export class AppliedState<M extends StateMachine> {
   appliedBytes = 0;
   /** Installing a snapshot replaces the object. */
   machine: M;
+  appliedIndex: LogIndex;
+  /** The index of the last durable checkpoint. The log can be compacted up to it. */
+  durableCheckpointIndex: LogIndex;
   private readonly waiters: IndexWaiters;
   private settledIndex: LogIndex;
   /** Set while the next records are read from disk, or wait for the next time slice. */
@@ -47,27 +50,17 @@ export class AppliedState<M extends StateMachine> {
   private usedMs = 0;
   /** The index of the last checkpoint that was started. */
   private checkpointIndex: LogIndex;
-  /** The index of the last durable checkpoint. */
-  private storedCheckpointIndex: LogIndex;
   private encoding: Encoding | undefined;
 
   constructor(options: AppliedStateOptions<M>) {
     this.options = options;
     this.machine = options.kind.decode(options.stored.recovered.state);
     const { appliedIndex } = this.machine;
+    this.appliedIndex = appliedIndex;
     this.waiters = new IndexWaiters(appliedIndex);
     this.settledIndex = appliedIndex;
     this.checkpointIndex = appliedIndex;
-    this.storedCheckpointIndex = appliedIndex;
-  }
-
-  get appliedIndex(): LogIndex {
-    return this.machine.appliedIndex;
-  }
-
-  /** The index of the last durable checkpoint. The log can be compacted up to it. */
-  get durableCheckpointIndex(): LogIndex {
-    return this.storedCheckpointIndex;
+    this.durableCheckpointIndex = appliedIndex;
   }
 
   /** Resolves when `index` has been applied. Rejects with SHUTTING_DOWN if the node stops. */
@@ -85,16 +78,15 @@ export class AppliedState<M extends StateMachine> {
     this.waiters.limitTo(index);
   }
 
-  /** Applies records up to `index`, which must be committed and locally durable. */
-  advance(index: LogIndex): void {
-    this.mayPause = false;
-    this.applyThrough(index);
-  }
-
-  /** Like {@link advance}, but applies a backlog in time slices, each of which is followed by a turn. */
-  catchUp(index: LogIndex): void {
-    this.mayPause = true;
-    this.applyThrough(index);
+  /**
+   * Applies records up to `index`, which must be committed and locally durable. With `mayPause`, it applies a backlog
+   * in time slices, each of which is followed by a turn.
+   */
+  advance(index: LogIndex, mayPause = false): void {
+    this.mayPause = mayPause;
+    this.settledIndex = index;
+    while (!this.isWaiting && this.appliedIndex < index) this.applySome();
+    this.waiters.advance(this.appliedIndex);
   }
 
   /** Decodes a snapshot's state without installing it. Throws if it is corrupt or from a newer version. */
@@ -110,21 +102,16 @@ export class AppliedState<M extends StateMachine> {
   /** Installs the state of a snapshot that has replaced the log. */
   replaceWith(machine: M): void {
     this.machine = machine;
+    this.appliedIndex = machine.appliedIndex;
     this.encoding = undefined;
     this.checkpointIndex = machine.appliedIndex;
-    this.storedCheckpointIndex = machine.appliedIndex;
+    this.durableCheckpointIndex = machine.appliedIndex;
     this.waiters.advance(machine.appliedIndex);
   }
 
   stop(): void {
     this.encoding = undefined;
     this.waiters.stop();
-  }
-
-  private applyThrough(index: LogIndex): void {
-    this.settledIndex = index;
-    while (!this.isWaiting && this.appliedIndex < index) this.applySome();
-    this.waiters.advance(this.appliedIndex);
   }
 
   private applySome(): void {
@@ -185,7 +172,7 @@ export class AppliedState<M extends StateMachine> {
       return;
     }
     inbox.post(() => {
-      this.storedCheckpointIndex = logIndex(Math.max(this.storedCheckpointIndex, checkpoint.index));
+      this.durableCheckpointIndex = logIndex(Math.max(this.durableCheckpointIndex, checkpoint.index));
     });
   }
 
@@ -210,6 +197,7 @@ export class AppliedState<M extends StateMachine> {
       this.isWaiting = false;
       // Skip the records if a snapshot has replaced the state meanwhile.
       if (machine === this.machine) this.apply(records);
+      this.waiters.advance(this.appliedIndex);
     });
   }
 
@@ -226,6 +214,7 @@ export class AppliedState<M extends StateMachine> {
       }
       const startMs = isTimed ? clock.nowMs() : 0;
       machine.apply(record, sha256Hex);
+      this.appliedIndex = machine.appliedIndex;
       this.appliedBytes += plainSizeOf(record);
       if (isTimed) this.usedMs += clock.nowMs() - startMs;
     }

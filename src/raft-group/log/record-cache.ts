@@ -40,7 +40,7 @@ export class CacheBudget {
     if (!this.caches.has(cache)) this.used(cache);
   }
 
-  /** Records a change of a cache's size that was not caused by eviction. */
+  /** Records a change of a cache's size. */
   changed(bytes: number): void {
     this.size += bytes;
   }
@@ -49,11 +49,7 @@ export class CacheBudget {
   enforce(): void {
     if (this.size <= this.capacityBytes) return;
     for (const cache of this.caches) {
-      while (this.size > this.capacityBytes) {
-        const freed = cache.evictOldest();
-        if (freed === 0) break;
-        this.size -= freed;
-      }
+      while (this.size > this.capacityBytes) if (!cache.evictOldest()) break;
       const isKept = this.size <= this.capacityBytes;
       // Drop exhausted caches, or every turn would scan hundreds of caches that are waiting for their writes.
       if (!isKept || cache.bytes === 0) this.markExhausted(cache);
@@ -77,7 +73,7 @@ export function weightOf({ bytes }: Pick<LogRecord, 'bytes'>): number {
 export class RecordCache {
   private readonly budget: CacheBudget;
   /** Consecutive records, starting at `firstIndex`. */
-  private readonly records = new Map<LogIndex, LogRecord>();
+  private readonly records = new Map<number, LogRecord>();
   private firstIndex: LogIndex;
   private size = 0;
   /** Records up to this index may be evicted. */
@@ -111,7 +107,7 @@ export class RecordCache {
 
   bytesAfter(index: LogIndex): number {
     let bytes = 0;
-    for (let at = this.lastIndex; at > index; at = logIndex(at - 1)) bytes += this.get(at)?.bytes.byteLength ?? 0;
+    for (let at: number = this.lastIndex; at > index; at--) bytes += this.records.get(at)?.bytes.byteLength ?? 0;
     return bytes;
   }
 
@@ -129,7 +125,7 @@ export class RecordCache {
     // Most searches are for a recent record, so the probes move back from the end in growing steps.
     for (let step = 1; low <= high; step *= 4) {
       const probe = Math.max(high + 1 - step, Math.floor((low + high) / 2));
-      if (holds(present(this.get(logIndex(probe)), 'gap in the record cache'))) high = probe - 1;
+      if (holds(present(this.records.get(probe), 'gap in the record cache'))) high = probe - 1;
       else low = probe + 1;
     }
     return low > this.lastIndex ? undefined : logIndex(low);
@@ -160,14 +156,7 @@ export class RecordCache {
       this.clear(logIndex(index + 1));
       return;
     }
-    for (
-      let last = this.get(this.lastIndex);
-      last !== undefined && last.index > index;
-      last = this.get(this.lastIndex)
-    ) {
-      this.records.delete(last.index);
-      this.resize(-weightOf(last));
-    }
+    while (this.lastIndex > index) this.remove(this.lastIndex);
   }
 
   /**
@@ -175,15 +164,15 @@ export class RecordCache {
    * `from` is not cached.
    */
   slice(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined {
-    if (from < this.firstIndex || from > this.lastIndex) return undefined;
+    const first = this.records.get(from);
+    if (first === undefined) return undefined;
     this.budget.used(this);
-    const records: LogRecord[] = [];
-    let bytes = 0;
-    for (let index = from; index <= to; index = logIndex(index + 1)) {
-      const record = this.get(index);
+    const records = from > to ? [] : [first];
+    for (let index = from + 1, bytes = first.bytes.byteLength; index <= to; index++) {
+      const record = this.records.get(index);
       if (record === undefined) break;
       bytes += record.bytes.byteLength;
-      if (records.length > 0 && bytes > maxBytes) break;
+      if (bytes > maxBytes) break;
       records.push(record);
     }
     return records;
@@ -198,25 +187,19 @@ export class RecordCache {
 
   /** Evicts the records up to `index`, which must be durable. */
   evictThrough(index: LogIndex): void {
-    for (
-      let oldest = this.get(this.firstIndex);
-      oldest !== undefined && oldest.index <= index;
-      oldest = this.get(this.firstIndex)
-    ) {
-      this.records.delete(oldest.index);
-      this.firstIndex = logIndex(this.firstIndex + 1);
-      this.resize(-weightOf(oldest));
-    }
+    for (; this.records.size > 0 && this.firstIndex <= index; this.firstIndex++) this.remove(this.firstIndex);
   }
 
-  /** Evicts the oldest record if it is durable. Returns the memory freed, or 0. */
-  evictOldest(): number {
-    const oldest = this.get(this.firstIndex);
-    if (oldest === undefined || oldest.index > this.durableIndex) return 0;
-    this.records.delete(oldest.index);
-    this.firstIndex = logIndex(this.firstIndex + 1);
-    this.size -= weightOf(oldest);
-    return weightOf(oldest);
+  /** Evicts the oldest record if it is durable. Returns whether it did. */
+  evictOldest(): boolean {
+    if (this.records.size === 0 || this.firstIndex > this.durableIndex) return false;
+    this.evictThrough(this.firstIndex);
+    return true;
+  }
+
+  private remove(index: LogIndex): void {
+    this.resize(-weightOf(present(this.records.get(index), 'gap in the record cache')));
+    this.records.delete(index);
   }
 
   private resize(bytes: number): void {

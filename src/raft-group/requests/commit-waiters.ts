@@ -35,7 +35,7 @@ export class CommitWaiters {
       this.waiters.rejectAll(leaderless());
       onLeaderless?.();
     });
-    options.group.listen({ turned: () => this.onTurn(), stopped: () => this.stop() });
+    options.group.listen({ changed: () => this.onChange(), stopped: () => this.stop() });
   }
 
   /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
@@ -50,8 +50,7 @@ export class CommitWaiters {
     if (this.leadership === 'gone') throw leaderless();
   }
 
-  /** Called after every turn of the Raft group. */
-  private onTurn(): void {
+  private onChange(): void {
     const { group, clock, electionTimeoutMs } = this.options;
     this.waiters.advance(group.commitIndex);
     const isKnown = group.hasLeaderContact;

@@ -8,17 +8,14 @@ interface Waiter {
 
 /** Lets callers wait until the commit index or applied index reaches a given value. */
 export class IndexWaiters {
-  private reachedIndex: LogIndex;
+  /** The index reached so far. */
+  index: LogIndex;
   private readonly waiters = new Set<Waiter>();
   private stopped = false;
   private limit: LogIndex | undefined;
 
   constructor(reachedIndex: LogIndex) {
-    this.reachedIndex = reachedIndex;
-  }
-
-  get index(): LogIndex {
-    return this.reachedIndex;
+    this.index = reachedIndex;
   }
 
   get size(): number {
@@ -26,8 +23,8 @@ export class IndexWaiters {
   }
 
   advance(index: LogIndex): void {
-    if (index === this.reachedIndex) return;
-    this.reachedIndex = index;
+    if (index === this.index) return;
+    this.index = index;
     for (const waiter of this.waiters) if (waiter.index <= index) waiter.resolve();
   }
 
@@ -49,7 +46,7 @@ export class IndexWaiters {
    * node stops.
    */
   async reached(index: LogIndex, signal?: AbortSignal): Promise<void> {
-    if (index <= this.reachedIndex) return;
+    if (index <= this.index) return;
     this.requireReachable(index);
     await new Promise<void>((resolve, reject) => {
       const waiter: Waiter = { index, resolve: () => settle(resolve), reject: (error) => settle(() => reject(error)) };

@@ -64,7 +64,7 @@ export class Deadlines {
     let isCancelled = false;
     return {
       set: (dueMs) => {
-        if (isCancelled) return;
+        if (isCancelled || dueMs === entry.dueMs) return;
         this.move(entry, dueMs);
         if (!this.runsDue) this.fireBy(dueMs);
       },
