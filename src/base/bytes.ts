@@ -1,6 +1,10 @@
 import { AssertionFailure, assert } from './assert.js';
 
-type Copyable = Uint8Array & { copy?(target: Uint8Array, to: number, start: number, end: number): unknown };
+/** Only a Node.js buffer has `copy`, and a `toString` that decodes. */
+interface MaybeBuffer extends Uint8Array {
+  copy?(target: Uint8Array, to: number, start: number, end: number): unknown;
+  toString(encoding?: 'latin1'): string;
+}
 
 /** Returns a DataView over exactly these bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
@@ -50,7 +54,8 @@ export function asciiBytes(text: string): Uint8Array {
 }
 
 /** The inverse of {@link asciiBytes}. */
-export function asciiText(bytes: Uint8Array): string {
+export function asciiText(bytes: MaybeBuffer): string {
+  if (bytes.copy !== undefined) return bytes.toString('latin1');
   let text = '';
   for (let from = 0; from < bytes.length; from += ASCII_CHUNK)
     // Spreading a typed array would run its iterator, which is several times slower.
@@ -63,38 +68,30 @@ const ASCII_CHUNK = 8192;
 
 /** A growable byte buffer. Varints are LEB128, and fixed-width integers are little-endian. */
 export class ByteSink {
-  private buffer: Uint8Array<ArrayBuffer>;
-  private end = 0;
+  /** The content and the free space after it, valid until the next write. It costs less than a view. */
+  memory: Uint8Array<ArrayBuffer>;
+  byteLength = 0;
 
   constructor(capacityBytes = 256) {
-    this.buffer = new Uint8Array(capacityBytes);
+    this.memory = new Uint8Array(capacityBytes);
   }
 
   /** A view of the content, valid until the next write. */
   get bytes(): Uint8Array<ArrayBuffer> {
-    return this.buffer.subarray(0, this.end);
-  }
-
-  get byteLength(): number {
-    return this.end;
-  }
-
-  /** The content and the free space after it, valid until the next write. It costs less than a view. */
-  get memory(): Uint8Array<ArrayBuffer> {
-    return this.buffer;
+    return this.memory.subarray(0, this.byteLength);
   }
 
   clear(): void {
-    this.end = 0;
+    this.byteLength = 0;
   }
 
   /** Returns a view of the content from offset `start`. */
   from(start: number): Uint8Array {
-    return new Uint8Array(this.buffer.buffer, Math.min(start, this.end), Math.max(0, this.end - start));
+    return new Uint8Array(this.memory.buffer, Math.min(start, this.byteLength), Math.max(0, this.byteLength - start));
   }
 
   copyTo(target: ByteSink): void {
-    target.append(this.buffer, 0, this.end);
+    target.append(this.memory, 0, this.byteLength);
   }
 
   /** Appends the content to `target`, and clears this sink. */
@@ -105,35 +102,35 @@ export class ByteSink {
 
   /** Replaces a range of the content with the content of `source`. */
   replace(start: number, end: number, source: ByteSink): void {
-    const growth = source.end - (end - start);
+    const growth = source.byteLength - (end - start);
     const oldEnd = this.extend(growth);
-    const { buffer } = this;
-    if (growth !== 0) buffer.copyWithin(end + growth, end, oldEnd);
-    for (let at = 0; at < source.end; at++) buffer[start + at] = source.buffer[at] ?? 0;
+    const { memory } = this;
+    if (growth !== 0) memory.copyWithin(end + growth, end, oldEnd);
+    for (let at = 0; at < source.byteLength; at++) memory[start + at] = source.memory[at] ?? 0;
   }
 
-  append(source: Copyable, start: number, end: number): void {
+  append(source: MaybeBuffer, start: number, end: number): void {
     let to = this.extend(end - start);
-    const { buffer } = this;
+    const { memory } = this;
     // Creating a view costs more than copying a few bytes, and a Node.js buffer needs none.
-    if (end - start <= 64) for (let at = start; at < end; ) buffer[to++] = source[at++] ?? 0;
-    else if (source.copy === undefined) buffer.set(source.subarray(start, end), to);
-    else source.copy(buffer, to, start, end);
+    if (end - start <= 64) for (let at = start; at < end; ) memory[to++] = source[at++] ?? 0;
+    else if (source.copy === undefined) memory.set(source.subarray(start, end), to);
+    else source.copy(memory, to, start, end);
   }
 
   /** Adds bytes that the caller must fill in, and returns their offset. */
   private extend(length: number): number {
-    const start = this.end;
-    if (start + length > this.buffer.length) this.grow(start + length);
-    this.end += length;
+    const start = this.byteLength;
+    if (start + length > this.memory.length) this.grow(start + length);
+    this.byteLength += length;
     return start;
   }
 
   /** Writes one byte per character. */
   latin1(text: string): void {
     const start = this.extend(text.length);
-    const { buffer } = this;
-    for (let at = 0; at < text.length; at++) buffer[start + at] = text.charCodeAt(at);
+    const { memory } = this;
+    for (let at = 0; at < text.length; at++) memory[start + at] = text.charCodeAt(at);
   }
 
   /** Writes short ASCII text with a length prefix. Returns false, and writes nothing, for any other text. */
@@ -141,40 +138,40 @@ export class ByteSink {
     const { length } = text;
     if (length >= 0x80) return false;
     const start = this.extend(1 + length);
-    const { buffer } = this;
-    buffer[start] = length;
+    const { memory } = this;
+    memory[start] = length;
     let units = 0;
     for (let at = 0; at < length; at++) {
       const unit = text.charCodeAt(at);
       units |= unit;
-      buffer[start + 1 + at] = unit;
+      memory[start + 1 + at] = unit;
     }
-    if (units >= 0x80) this.end = start;
+    if (units >= 0x80) this.byteLength = start;
     return units < 0x80;
   }
 
   uint16(value: number): void {
     const at = this.extend(2);
-    this.buffer[at] = value;
-    this.buffer[at + 1] = value >>> 8;
+    this.memory[at] = value;
+    this.memory[at + 1] = value >>> 8;
   }
 
   uint32(value: number): void {
     const at = this.extend(4);
-    const { buffer } = this;
-    buffer[at] = value;
-    buffer[at + 1] = value >>> 8;
-    buffer[at + 2] = value >>> 16;
-    buffer[at + 3] = value >>> 24;
+    const { memory } = this;
+    memory[at] = value;
+    memory[at + 1] = value >>> 8;
+    memory[at + 2] = value >>> 16;
+    memory[at + 3] = value >>> 24;
   }
 
   /** Writes an unsigned integer of up to 53 bits. */
   varint(value: number): void {
     let end = this.extend(8);
-    const { buffer } = this;
+    const { memory } = this;
     if (value >= 0 && value < 0x80) {
-      buffer[end] = value;
-      this.end = end + 1;
+      memory[end] = value;
+      this.byteLength = end + 1;
       return;
     }
     assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'value is outside the range of unsigned safe integers');
@@ -182,25 +179,25 @@ export class ByteSink {
     let low = value >>> 0;
     let high = (value - low) / 2 ** 32;
     for (; high > 0; high >>>= 7) {
-      buffer[end++] = (low & 0x7f) | 0x80;
+      memory[end++] = (low & 0x7f) | 0x80;
       low = ((low >>> 7) | (high << 25)) >>> 0;
     }
-    for (; low > 0x7f; low >>>= 7) buffer[end++] = (low & 0x7f) | 0x80;
-    buffer[end++] = low;
-    this.end = end;
+    for (; low > 0x7f; low >>>= 7) memory[end++] = (low & 0x7f) | 0x80;
+    memory[end++] = low;
+    this.byteLength = end;
   }
 
   /** Writes `content` with a length prefix. */
   prefixed(content: Uint8Array): void {
     this.varint(content.byteLength);
     const at = this.extend(content.byteLength);
-    this.buffer.set(content, at);
+    this.memory.set(content, at);
   }
 
   private grow(needed: number): void {
-    const larger = new Uint8Array(Math.max(needed, this.buffer.length * 2));
+    const larger = new Uint8Array(Math.max(needed, this.memory.length * 2));
     larger.set(this.bytes);
-    this.buffer = larger;
+    this.memory = larger;
   }
 }
 

@@ -101,6 +101,15 @@ export function writeBatchHeader(target: Uint8Array, offset: number, header: Bat
 
 /** Returns undefined if there is no complete batch of a known format at `offset`. */
 export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | undefined {
+  const header = readBatchHeader(bytes, offset);
+  if (header === undefined) return undefined;
+  const end = offset + BATCH_HEADER_BYTES + header.bodyLength;
+  const whole = end - offset === bytes.length ? bytes : bytes.subarray(offset, end);
+  return { header, body: bytes.subarray(offset + BATCH_HEADER_BYTES, end), bytes: whole };
+}
+
+/** Like {@link readBatch}, but creates no views. */
+export function readBatchHeader(bytes: Uint8Array, offset: number): BatchHeader | undefined {
   if (offset + BATCH_HEADER_BYTES > bytes.length) return undefined;
   if (bytes[offset] !== BATCH_FORMAT) return undefined;
   const header: BatchHeader = {
@@ -115,9 +124,7 @@ export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | unde
     bodyLength: uint32At(bytes, offset + 44),
     bodyChecksum: uint32At(bytes, offset + 48),
   };
-  const end = offset + BATCH_HEADER_BYTES + header.bodyLength;
-  if (end > bytes.length) return undefined;
-  return { header, body: bytes.subarray(offset + BATCH_HEADER_BYTES, end), bytes: bytes.subarray(offset, end) };
+  return offset + BATCH_HEADER_BYTES + header.bodyLength > bytes.length ? undefined : header;
 }
 
 /** Returns the offset after the complete batches without events that start at `from`. */

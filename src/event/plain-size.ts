@@ -1,5 +1,5 @@
 import { uint32At } from '../base/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, readBatch, type StoredBatch } from './batch-header.js';
+import { BATCH_HEADER_BYTES, type BatchHeader, readBatchHeader } from './batch-header.js';
 import { DIGESTS_FLAG, originalDigestsIn } from './erased.js';
 
 /*
@@ -56,8 +56,8 @@ export function stampedBatches(payload: Uint8Array): BatchHeader[] {
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     const producerAt = offset + PRODUCER_OFFSET;
     const isStamped = uint32At(payload, producerAt) !== 0 || uint32At(payload, producerAt + 4) !== 0;
-    const batch = isStamped ? readBatch(payload, offset) : undefined;
-    if (batch !== undefined) found.push(plainHeaderOf(batch));
+    const header = isStamped ? readBatchHeader(payload, offset) : undefined;
+    if (header !== undefined) found.push(plainHeaderOf(header, payload, offset + BATCH_HEADER_BYTES));
     else if (payload[offset + 1] === DIGESTS_FLAG) return withOriginalDigests(found, payload);
     offset += BATCH_HEADER_BYTES + uint32At(payload, offset + BODY_LENGTH_OFFSET);
   }
@@ -72,7 +72,8 @@ function withOriginalDigests(headers: readonly BatchHeader[], payload: Uint8Arra
   });
 }
 
-function plainHeaderOf({ header, body }: StoredBatch): BatchHeader {
-  if (!isCompressed(body)) return header;
+function plainHeaderOf(header: BatchHeader, payload: Uint8Array, bodyAt: number): BatchHeader {
+  if (payload[bodyAt + 1] !== BINARY) return header;
+  const body = payload.subarray(bodyAt, bodyAt + header.bodyLength);
   return { ...header, bodyLength: plainLengthOf(body), bodyChecksum: plainChecksumOf(body, header.bodyChecksum) };
 }
