@@ -22,17 +22,13 @@ export function treeOf<E extends Entry>(sorted: readonly E[], start = 0, end = s
   return entry && node(treeOf(sorted, start, middle), entry, treeOf(sorted, middle + 1, end));
 }
 
-/** Returns the entries whose counters lie in a range, in ascending order. */
-export function entriesOf<E extends Entry>(tree: CounterTree<E>, [first, last] = ALL_COUNTERS): E[] {
-  const found: E[] = [];
-  const visit = (at: CounterTree<E>): void => {
-    if (at === undefined) return;
-    const counter = at.entry[0];
-    if (counter > first) visit(at.left);
-    if (counter >= first && counter <= last) found.push(at.entry);
-    if (counter < last) visit(at.right);
-  };
-  visit(tree);
+/** Appends the entries whose counters lie in a range to `found`, in ascending order, and returns it. */
+export function entriesOf<E extends Entry>(tree: CounterTree<E>, range = ALL_COUNTERS, found: E[] = []): E[] {
+  if (tree === undefined) return found;
+  const counter = tree.entry[0];
+  if (counter > range[0]) entriesOf(tree.left, range, found);
+  if (counter >= range[0] && counter <= range[1]) found.push(tree.entry);
+  if (counter < range[1]) entriesOf(tree.right, range, found);
   return found;
 }
 
@@ -46,8 +42,9 @@ export function withEntry<E extends Entry>(tree: CounterTree<E>, entry: E): Coun
 }
 
 /** Removes the entries whose counters lie in a range. */
-export function withoutEntries<E extends Entry>(tree: CounterTree<E>, [first, last]: CounterRange): CounterTree<E> {
-  const [left, right] = [below(tree, first), above(tree, last)];
+export function withoutEntries<E extends Entry>(tree: CounterTree<E>, range: CounterRange): CounterTree<E> {
+  const left = below(tree, range[0]);
+  const right = above(tree, range[1]);
   const next = firstEntryOf(right);
   return next === undefined ? left : join(left, next, above(right, next[0]));
 }
