@@ -264,9 +264,9 @@ export class ProducerTable implements KnownProducers {
   }
 
   private remember(row: number, batch: KnownBatch): void {
-    const [last, known] = [this.cells.get(row, LAST_BATCH), this.cells.get(row, BATCHES)];
+    const known = this.cells.get(row, BATCHES);
     const isFull = known === LIMITS.producerBatches;
-    this.cells.set(row, LAST_BATCH, this.batches.add(last, batch, isFull));
+    this.cells.set(row, LAST_BATCH, this.batches.add(this.cells.get(row, LAST_BATCH), batch, isFull));
     if (!isFull) this.cells.set(row, BATCHES, known + 1);
   }
 
@@ -316,6 +316,7 @@ export class ProducerTable implements KnownProducers {
   private use(row: number, timeMs: number): void {
     const order = this.orderOf(row);
     this.cells.set(row, USED_MS, timeMs);
+    if (order.newest === row) return;
     this.leave(row, order);
     this.join(row, order);
   }
@@ -329,7 +330,8 @@ export class ProducerTable implements KnownProducers {
   }
 
   private leave(row: number, order: LruList): void {
-    const [older, newer] = [this.cells.get(row, OLDER), this.cells.get(row, NEWER)];
+    const older = this.cells.get(row, OLDER);
+    const newer = this.cells.get(row, NEWER);
     if (older === NO_ROW) order.oldest = newer;
     else this.cells.set(older, NEWER, newer);
     if (newer === NO_ROW) order.newest = older;
@@ -343,7 +345,8 @@ export class ProducerTable implements KnownProducers {
   private stateOf(row: number): ProducerState {
     const name = this.names.get(row) ?? '';
     const openedAs = name === '' ? 0 : present(this.named.get(name), 'named producer not found').openedAs;
-    const [id, epoch] = [this.cells.get(row, ID), this.cells.get(row, EPOCH)];
+    const id = this.cells.get(row, ID);
+    const epoch = this.cells.get(row, EPOCH);
     return { id, name, epoch, openedAs, usedMs: this.cells.get(row, USED_MS), sequence: this.cells.get(row, SEQUENCE) };
   }
 }

@@ -280,6 +280,8 @@ interface Newest {
 }
 
 class Part {
+  /** The number of namespaces, plus the number of tags on all events. */
+  size = 0;
   private lastPlace: BatchPosition | undefined;
   private last: NewestEvent | undefined;
   private readonly names = new Map<string, Newest>();
@@ -288,11 +290,6 @@ class Part {
   /** The newest event under each path prefix that ends in a slash, to rule out patterns by their prefix. */
   private readonly paths = new Map<string, NewestEvent | undefined>();
   private readonly byTag = new Map<string, BatchEvent[]>();
-  private tagCount = 0;
-
-  get size(): number {
-    return this.names.size + this.tagCount;
-  }
 
   get lastCounter(): number {
     return this.last?.counter ?? 0;
@@ -320,6 +317,7 @@ class Part {
       const mark = markOf(event.namespace);
       this.marks[mark >>> 3] = (this.marks[mark >>> 3] ?? 0) | (1 << (mark & 7));
       this.names.set(event.namespace, { event, type, byType: undefined });
+      this.size++;
       return;
     }
     if (known.type !== type) known.byType ??= new Map([[known.type, known.event]]);
@@ -330,7 +328,7 @@ class Part {
   }
 
   private addTags(event: BatchEvent, tags: readonly string[]): void {
-    this.tagCount += tags.length;
+    this.size += tags.length;
     for (const tag of tags) {
       const events = this.byTag.get(tag);
       if (events === undefined) this.byTag.set(tag, [event]);

@@ -1,6 +1,7 @@
 import {
   type ActorId,
   BoundedQueue,
+  type Counter,
   counter,
   type ErrorCode,
   FlotillaError,
@@ -326,69 +327,44 @@ export const STREAM_KIND: MachineKind<StreamCommand, StreamMachine> = {
 
 /** Writes batches back to back. A record of any other kind holds a single command. */
 function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], place: RecordPosition): void {
+  const { firstCounter, timestampMs } = place;
   let offset = 0;
-  let baseCounter: number = place.firstCounter;
+  const write = (flags: number, actor: ActorId, baseCounter: Counter, batch: BatchBody, stamp = NO_PRODUCER): void => {
+    const { count, body } = batch;
+    writeBatchHeader(payload, offset, {
+      flags,
+      actor,
+      count,
+      baseCounter,
+      timestampMs,
+      producer: stamp.producer,
+      epoch: stamp.epoch,
+      sequence: stamp.sequence,
+      bodyLength: body.byteLength,
+      bodyChecksum: batch.checksum,
+    });
+    payload.set(body, offset + BATCH_HEADER_BYTES);
+    offset += BATCH_HEADER_BYTES + body.byteLength;
+  };
+  let nextCounter = firstCounter;
   for (const command of commands) {
     if (command.kind !== 'events') {
       payload.set(command.payload, offset);
       offset += command.payloadBytes;
       continue;
     }
-    const { actor, stamp, body, check, claim, progress, schedule } = command;
-    if (progress !== undefined)
-      offset = writePart(payload, offset, progress, { flags: PROGRESS_FLAG, actor, ...place });
-    if (schedule !== undefined)
-      offset = writePart(payload, offset, schedule, { flags: SCHEDULE_FLAG, actor, ...place });
-    if (command.importStep !== undefined) {
-      const position = { firstCounter: counter(baseCounter), timestampMs: place.timestampMs };
-      offset = writePart(payload, offset, command.importStep, { flags: IMPORT_FLAG, actor, ...position });
-    }
+    const { actor, stamp, body, check, claim, progress, schedule, importStep } = command;
+    if (progress !== undefined) write(PROGRESS_FLAG, actor, firstCounter, withoutEvents(progress.payload));
+    if (schedule !== undefined) write(SCHEDULE_FLAG, actor, firstCounter, withoutEvents(schedule.payload));
+    if (importStep !== undefined) write(IMPORT_FLAG, actor, nextCounter, withoutEvents(importStep.payload));
     if (body.count === 0) continue;
-    if (claim !== undefined) {
-      const part = { payload: encodeKeyBody({ hash: claim.key.hash, count: body.count, digest: claim.digest }) };
-      const { timestampMs } = place;
-      offset = writePart(payload, offset, part, {
-        flags: KEY_FLAG,
-        actor,
-        firstCounter: counter(baseCounter),
-        timestampMs,
-      });
-    }
-    writeBatchHeader(payload, offset, {
-      flags: check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG,
-      actor,
-      count: body.count,
-      baseCounter: counter(baseCounter),
-      timestampMs: place.timestampMs,
-      producer: stamp.producer,
-      epoch: stamp.epoch,
-      sequence: stamp.sequence,
-      bodyLength: body.body.byteLength,
-      bodyChecksum: body.checksum,
-    });
-    payload.set(body.body, offset + BATCH_HEADER_BYTES);
-    offset += BATCH_HEADER_BYTES + body.body.byteLength;
-    baseCounter += body.count;
+    const key = claim && encodeKeyBody({ hash: claim.key.hash, count: body.count, digest: claim.digest });
+    if (key !== undefined) write(KEY_FLAG, actor, nextCounter, withoutEvents(key));
+    write(check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG, actor, nextCounter, body, stamp);
+    nextCounter = counter(nextCounter + body.count);
   }
 }
 
-/** Writes a batch without events, and returns the offset after it. */
-function writePart(
-  target: Uint8Array,
-  offset: number,
-  { payload }: Pick<Progress, 'payload'>,
-  { flags, actor, firstCounter, timestampMs }: RecordPosition & { readonly flags: number; readonly actor: ActorId },
-): number {
-  writeBatchHeader(target, offset, {
-    flags,
-    actor,
-    count: 0,
-    baseCounter: firstCounter,
-    timestampMs,
-    ...NO_PRODUCER,
-    bodyLength: payload.byteLength,
-    bodyChecksum: 0,
-  });
-  target.set(payload, offset + BATCH_HEADER_BYTES);
-  return offset + BATCH_HEADER_BYTES + payload.byteLength;
+function withoutEvents(body: Uint8Array): BatchBody {
+  return { body, count: 0, checksum: 0 };
 }
