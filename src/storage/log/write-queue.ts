@@ -22,10 +22,12 @@ export class WriteQueue extends BoundedQueue<PendingWrite> {
 
   /** Dequeues the calls for the next write, oldest first: as many as fit in the size limit, but at least one. */
   takeGroup(): PendingWrite[] {
-    const taken: PendingWrite[] = [];
-    for (let bytes = 0; ; ) {
+    const first = this.shift();
+    if (first === undefined) return [];
+    const taken = [first];
+    for (let { bytes } = first; ; ) {
       const next = this.peek();
-      if (next === undefined || (taken.length > 0 && bytes + next.bytes > LIMITS.writeGroupBytes)) return taken;
+      if (next === undefined || bytes + next.bytes > LIMITS.writeGroupBytes) return taken;
       bytes += next.bytes;
       taken.push(next);
       this.shift();

@@ -158,11 +158,11 @@ export class Writer {
 
   private writesOf(calls: readonly PendingWrite[]): StoreWrite[] {
     const writes: StoreWrite[] = [];
-    for (const [group, write] of mergeByGroup(calls)) {
+    mergeByGroup(calls).forEach((write, group) => {
       const store = this.options.stores.get(group);
       if (store === undefined) throw notStored(group);
       writes.push({ group, store, write });
-    }
+    });
     return writes;
   }
 
