@@ -122,7 +122,9 @@ export function writeIdsPosting(
   counters: readonly number[],
   actors: number | ((counter: number) => number),
 ): void {
-  const [count, first = 0, last = 0] = [counters.length, counters[0], counters.at(-1)];
+  const count = counters.length;
+  const first = counters[0] ?? 0;
+  const last = counters.at(-1) ?? 0;
   const isOneActor = typeof actors === 'number';
   const firstActor = isOneActor ? actors : actors(first);
   const end = isOneActor && last - first < count ? 0 : count - 1;

@@ -50,6 +50,8 @@ export const FEW_IDS = 4;
 /** Reading an event by its id costs about as much as reading this much of a record. */
 export const BYTES_PER_ID = 4096;
 const EVENTS_AT_ONCE = 512;
+/** Opening a batch costs about as much as grouping this many events. */
+const BATCH_WEIGHT = 8;
 
 const rows = new ByteSink();
 
@@ -132,7 +134,7 @@ export class RecordKeys {
     for (const events of this.namespaces) {
       if (events.bytes < copiedBelow) this.copy(events, false);
       else this.list(events, 0);
-      if (this.isDue(events)) yield;
+      if (this.isDue(events.counters.length)) yield;
     }
     yield* this.addingPages();
     const idsMax = Math.floor(plainBytes / BYTES_PER_ID);
@@ -161,7 +163,7 @@ export class RecordKeys {
         this.copy(events, true);
         freeBytes -= bytes;
       } else this.list(events, idsMax);
-      if (this.isDue(events)) yield;
+      if (this.isDue(counters.length)) yield;
     }
   }
 
@@ -174,12 +176,14 @@ export class RecordKeys {
       const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
       this.batches.push(batch);
       this.isBulk = body.count >= BULK_EVENTS_PER_NAME * body.namespaces.length;
-      const step = body.columns.tags === undefined ? EVENTS_AT_ONCE : EVENTS_AT_ONCE / COPIED_TAGS;
-      for (let from = 0; from < body.count; from += step) {
-        this.group(batch, from, Math.min(body.count, from + step));
-        yield;
+      const weight = body.columns.tags === undefined ? 1 : COPIED_TAGS;
+      for (let from = 0, end = 0; from < body.count; from = end) {
+        end = Math.min(body.count, from + EVENTS_AT_ONCE / weight);
+        this.group(batch, from, end);
+        if (this.isDue(weight * (end - from) + BATCH_WEIGHT)) yield;
       }
     }
+    yield;
   }
 
   private group(batch: OpenBatch, from: number, end: number): void {
@@ -284,7 +288,7 @@ export class RecordKeys {
         this.copy(events, true);
         copiedBytes += events.bytes;
       } else this.list(events, idsMax);
-      if (this.isDue(events)) yield;
+      if (this.isDue(events.counters.length)) yield;
     }
   }
 
@@ -336,13 +340,12 @@ export class RecordKeys {
 
   /**
    * Writes a posting with the ids of a key's events. If there are at most `idsMax` and all have copies, queries read
-   * the copies. Otherwise they read the log record.
+   * the copies. Otherwise they read the log record. Returns the number of events.
    */
-  private list(events: KeyEvents, idsMax: number): KeyEvents {
-    const { key, counters } = events;
+  private list({ key, counters }: KeyEvents, idsMax: number): number {
     const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
     writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
-    return events;
+    return counters.length;
   }
 
   private readonly hasCopy = (counter: number): boolean => this.namespaceOf(counter).isCopied;
@@ -363,9 +366,9 @@ export class RecordKeys {
     return this.lastBatch;
   }
 
-  /** Whether to yield after adding these events. */
-  private isDue({ counters }: KeyEvents): boolean {
-    this.work += counters.length;
+  /** Whether to yield after handling this number of events. */
+  private isDue(events: number): boolean {
+    this.work += events;
     if (this.work < EVENTS_AT_ONCE) return false;
     this.work = 0;
     // Another stream may use `rows` in the meantime.

@@ -1,4 +1,4 @@
-import { assert, ByteSink, ByteSource, type Work } from '../../../base/index.js';
+import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../wire/index.js';
 import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
 import { UNLISTED_TAGS } from '../keys/keys.js';
@@ -208,7 +208,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   }
 
   private postingStart(entry: number): number {
-    return this.bytes.readUInt32LE(keyEnd(this.bytes, entry));
+    return uint32At(this.bytes, keyEnd(this.bytes, entry));
   }
 
   logIndexOf(entry: number): number {

@@ -27,7 +27,7 @@ export class Backoff {
   }
 
   get isActive(): boolean {
-    return this.options.clock.nowMs() < this.untilMs;
+    return this.untilMs !== Number.NEGATIVE_INFINITY && this.options.clock.nowMs() < this.untilMs;
   }
 
   /** An infinite pause is final. */

@@ -1,6 +1,7 @@
 import type { ActorId, LogIndex } from '../../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
+import type { LogRecord } from '../../../wire/index.js';
 import type { IndexFormat } from '../keys/posting.js';
 import type { CountedLog } from '../links/events-at.js';
 import type { IndexBudget } from '../tree/budget.js';
@@ -15,6 +16,8 @@ export interface IndexedLog extends CountedLog {
   readonly membership: { readonly voters: readonly ActorId[] };
   /** See `RaftGroup.avoidLeading`. */
   avoidLeading(avoids: boolean): void;
+  /** See `RaftGroup.cachedRecordAt`. */
+  cachedRecordAt(index: LogIndex): LogRecord | undefined;
   readonly incarnation: string;
   readonly storedBytes: number;
   /** The erased events that the index may still hold. */

@@ -45,11 +45,8 @@ export class IndexTasks {
       this.merging.delete(task);
       this.listener.ended(task);
     };
-    const running =
-      this.running.get(task) ??
-      run()
-        .catch((error: unknown) => this.listener.failed(error))
-        .then(end);
+    const fail = (error: unknown): void => this.listener.failed(error);
+    const running = this.running.get(task) ?? run().catch(fail).then(end);
     this.running.set(task, running);
     return running;
   }

@@ -1,5 +1,5 @@
 import { runSliced } from '../../../async/index.js';
-import { FlotillaError, LIMITS, logIndex, type Work } from '../../../base/index.js';
+import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
 import type { Timer } from '../../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../wire/index.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
@@ -16,6 +16,8 @@ import { IndexWaits } from './index-waits.js';
 import { Rebuilder } from './rebuild.js';
 
 const ERASURE_PAUSE_MS = 100;
+/** A query indexes this many records of at most this size itself, because that costs less than starting a task. */
+const SHORT_LAG = { records: 8, recordBytes: 4096 };
 
 /**
  * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
@@ -297,9 +299,36 @@ export class Indexer implements BudgetUser {
 
   /** Takes a step towards a record, for a query. Returns undefined if it is indexed, or would not be reached soon. */
   stepTowards(index: number): Promise<void> | undefined {
-    if ((this.tree?.tail.index ?? -1) >= index || !this.canUpdate) return undefined;
+    const { tree } = this;
+    if ((tree?.tail.index ?? -1) >= index || !this.canUpdate) return undefined;
+    if (tree !== undefined && this.closeShortLag(tree)) return undefined;
     const state = this.status.state('records');
     return state === 'closed' || state === 'current' || state === 'stalled' ? this.update() : undefined;
+  }
+
+  /** Returns false, and adds nothing, unless all missing records are few, small and cached. */
+  private closeShortLag(tree: IndexTree): boolean {
+    const { log, budget } = this.options;
+    const { appliedIndex } = log.state;
+    const from = tree.tail.index + 1;
+    if (appliedIndex - from >= SHORT_LAG.records || this.tasks.has('update') || this.status.builds.has('build'))
+      return false;
+    const records: LogRecord[] = [];
+    for (let index = from; index <= appliedIndex; index++) {
+      const record = log.cachedRecordAt(logIndex(index));
+      if (record?.kind !== 'events' || plainSizeOf(record) > SHORT_LAG.recordBytes) return false;
+      records.push(record);
+    }
+    try {
+      finish(this.adding(tree, records));
+    } catch (error) {
+      this.fail(error);
+      return true;
+    }
+    budget.use(this, tree.tableBytes);
+    budget.relieve();
+    if (this.isFull(tree)) this.startDueTasks();
+    return true;
   }
 
   /** Opens the index, or adds the next records to it. */
@@ -354,11 +383,10 @@ export class Indexer implements BudgetUser {
     const link = linkAt === 0 ? records[0] : undefined;
     const linked = link && (await readLinked(log, link, budget.slices));
     await runSliced(budget.slices, this.adding(tree, linkAt === -1 ? records : records.slice(0, linkAt || 1), linked));
-    if (tree.frozen === undefined) this.status.indexing.failure = undefined;
-    if (!this.isBehind) this.debtBytes = 0;
   }
 
-  private *adding({ active }: IndexTree, records: readonly LogRecord[], linked?: readonly LinkedEvents[]): Work<void> {
+  private *adding(tree: IndexTree, records: readonly LogRecord[], linked?: readonly LinkedEvents[]): Work<void> {
+    const { active } = tree;
     const build = this.status.builds.get('build');
     for (const record of records) {
       const tableBytes = active.memoryBytes;
@@ -368,8 +396,10 @@ export class Indexer implements BudgetUser {
       this.debtBytes = Math.max(0, this.debtBytes - bytes);
       // An event with tags is copied several times, so it causes more merging than its size in the log suggests.
       this.compactor.countIndexed(Math.max(bytes, active.memoryBytes - tableBytes));
-      if (active.memoryBytes >= LIMITS.indexTableBytes) return;
+      if (active.memoryBytes >= LIMITS.indexTableBytes) break;
     }
+    if (tree.frozen === undefined) this.status.indexing.failure = undefined;
+    if (!this.isBehind) this.debtBytes = 0;
   }
 
   fail(error: unknown): void {
