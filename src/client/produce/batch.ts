@@ -113,10 +113,8 @@ export class Batch {
    * must then be identical.
    */
   dropSettledCalls(): void {
-    if (this.maybeProposed) return;
-    const waiting = this.waitingCalls;
-    if (waiting.length === this.calls.length) return;
-    this.calls = waiting;
+    if (this.maybeProposed || !this.calls.some((call) => call.settled)) return;
+    this.calls = this.waitingCalls;
     this.packedBody = undefined;
   }
 
