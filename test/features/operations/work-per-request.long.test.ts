@@ -8,7 +8,7 @@ import { after, test } from 'node:test';
 import * as v from 'valibot';
 
 /** The calls per request in the client and one node. Lower a count when you remove work. */
-const CALLS = { load: 1925, command: 4410, 'typed command with a tag and a key': 7440 };
+const CALLS = { load: 1920, command: 4090, 'typed command with a tag and a key': 6920 };
 const ALLOWED_GROWTH = 1.1;
 
 const EVENTS_PER_AGGREGATE = 20;
