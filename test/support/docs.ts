@@ -49,14 +49,24 @@ export async function codeOf(page: string, words: string, node: Pick<ClusterNode
   return (await transform(block.text, { loader: 'ts', target: 'node20' })).code;
 }
 
+/** Blocks that run at the same time share their mocks, because a mock of a mock would outlast `reset`. */
+let running: { count: number; readonly warnings: string[] } | undefined;
+
 /** Runs a block without imports in this process, with the variables in `scope`. Returns the lines that it logs. */
 export async function linesOf(page: string, words: string, scope: object): Promise<string[]> {
   const lines: string[] = [];
   const log = (...values: unknown[]) => lines.push(format(...values));
   const code = await codeOf(page, words, { address: '' });
   const run = new Function('console', ...Object.keys(scope), `return (async () => {${code}})()`);
-  const warnings = captureCodedWarnings({ mock });
-  await run({ log }, ...Object.values(scope)).finally(() => mock.reset());
+  running ??= { count: 0, warnings: captureCodedWarnings({ mock }) };
+  const shared = running;
+  const { warnings } = shared;
+  shared.count++;
+  await run({ log }, ...Object.values(scope)).finally(() => {
+    if (--shared.count > 0) return;
+    running = undefined;
+    mock.reset();
+  });
   assert.deepEqual(warnings, []);
   return lines;
 }
