@@ -127,6 +127,7 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   getReplicaPurge: { plain: call({ incarnation: '' }) },
   listStreams: PLAIN,
   getStream: PLAIN,
+  getRetentionHold: PLAIN,
   previewRetention: {
     'by count': call({ settings: message('StreamSettings', { maxEvents: 100 }) }),
     'by size': call({ settings: message('StreamSettings', { maxBytes: 100_000 }) }),

@@ -65,7 +65,7 @@ const COMMANDS: readonly Command[] = [
   {
     name: 'stream set',
     options: { 'max-events': ['100', '200'], 'max-bytes': ['1GiB'], 'max-age': ['30d'] },
-    result: fields('client.stream()', 'settings'),
+    result: fields('client.stream().then(({ settings }) => settings)', 'maxEvents, maxBytes, maxAgeMs'),
   },
 ];
 
