@@ -394,6 +394,11 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   await node.call('getStream');
   const keep = (keepUnfinished: boolean) => service.streams.change(ADMIN, { stream: '', changes: { keepUnfinished } });
   if (service.groups.respond !== undefined) await keep(true);
+  // A follower asks for the retention hold only after it has applied the setting.
+  const isShown = async (node: Node) =>
+    (await node.service.streams.show(ADMIN, { stream: '' })).settings.keepUnfinished;
+  if (service.groups.respond !== undefined)
+    for (const each of nodes.all) await until('the node has applied the setting', () => isShown(each));
   for (const each of nodes.all) await each.call('getStream', { stream: '' });
   if (service.groups.respond !== undefined) await keep(false);
 

@@ -5,6 +5,7 @@ import { type Link, type LinkFault, NetworkCall } from './network-call.js';
 
 /** Connects nodes and clients, over links that can go silent. */
 export class Network {
+  resets = 0;
   readonly servers = new Map<string, () => LocalServer | undefined>();
   private readonly calls = new Set<NetworkCall>();
   private faultOf: (link: Link) => LinkFault | undefined = () => undefined;
@@ -32,6 +33,7 @@ export class Network {
 
   /** Breaks connections, which loses the messages that they hold. */
   reset(isSelected: (link: Link) => boolean): void {
+    this.resets++;
     for (const call of this.calls) if (isSelected(call.link)) call.reset();
   }
 

@@ -20,6 +20,8 @@ const LOSSES = ['DELIVERY_EXPIRED', 'OUTCOME_UNKNOWN', 'UNREACHABLE', 'NOT_LEADE
 interface Run {
   readonly delivery: Delivery;
   readonly term: number | undefined;
+  /** The number of network resets so far. */
+  readonly resets: number;
   /** The code of the error with which its outcome was rejected. */
   failure?: string;
 }
@@ -112,7 +114,8 @@ export class Jobs {
   }
 
   private record(delivery: Delivery): Delivery {
-    const run = { delivery, term: this.context.cluster.term };
+    const { term, network } = this.context.cluster;
+    const run = { delivery, term, resets: network.resets };
     const previous = this.runs.get(delivery.event.text());
     this.runs.set(delivery.event.text(), run);
     // The first worker may learn of its loss only after another one has got the job.
@@ -121,11 +124,13 @@ export class Jobs {
   }
 }
 
-function checkRepeat(previous: Run, { delivery: { event, attempt }, term }: Run): void {
+function checkRepeat(previous: Run, { delivery: { event, attempt }, term, resets }: Run): void {
   const { failure = 'no error', delivery } = previous;
   if (term === undefined || term !== previous.term || LOSSES.includes(failure)) return;
   // A handler whose response was refused has not succeeded.
-  if (event.namespace.startsWith('/jobs/') && previous.failure !== undefined)
+  if (!event.namespace.startsWith('/jobs/') || previous.failure === undefined)
+    assert.fail(`job ${event.id} ran again after ${failure}, without a lost lease, connection or leader`);
+  // A reset can lose a delivery between the two runs, which uses an attempt.
+  if (resets === previous.resets)
     assert.equal(attempt, delivery.attempt, `${failure} used an attempt of job ${event.id}`);
-  else assert.fail(`job ${event.id} ran again after ${failure}, without a lost lease, connection or leader`);
 }
