@@ -159,7 +159,7 @@ export const WARNINGS = {
       'only the first parameter overtake each other.',
   },
   FLOTILLA_ORDER_BY_NAMESPACE: {
-    cause: 'A typed consumer group is ordered by namespace, so the events of one entity can overtake ' + 'each other.',
+    cause: 'A typed consumer group is ordered by namespace, so the events of one entity can overtake each other.',
     remedy: "Call `set({ order: 'entity' })`. To keep the order by namespace, pass `order: 'namespace'`.",
   },
   FLOTILLA_ORDER_DIFFERS: {
