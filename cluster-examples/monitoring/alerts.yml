@@ -220,7 +220,7 @@ groups:
       - alert: FlotillaRetentionHeld
         expr: >-
           max without (instance, pod) (
-            flotilla_retention_held_bytes > ignoring (group) 0.75 * flotilla_retention_max_bytes
+            flotilla_retention_held_bytes > ignoring (group) group_left 0.75 * flotilla_retention_max_bytes
             or flotilla_retention_held_bytes > ignoring (stream, group) group_left flotilla_disk_free_bytes
           )
         for: 1m

@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import { VERSION_6, VERSION_7 } from '../../../src/base/index.js';
+import { VERSION_6 } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { open } from '../../../src/node/index.js';
 import * as offline from '../../../src/offline/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -48,7 +49,7 @@ test(
 
     await using last = await open(first);
     await last.client.stream();
-    for (const node of nodes) await versionActive(node, VERSION_7);
+    for (const node of nodes) await versionActive(node, SUPPORTED_VERSIONS.highest);
     await (await client.erase(ann.selector)).purged();
     const state = await stateOn(first.actorId);
     assert.deepEqual(await stateOn(second.actorId), state);

@@ -84,6 +84,10 @@ test(
     const client = cluster.client();
     await client.group('mail').create();
     await client.projection('totals', { glob: '/**' }).rebuild();
+    await client.createStream('jobs', { maxEvents: 1, maxBytes: 2 ** 30, keepUnfinished: true });
+    const jobs = client.forStream('jobs');
+    await jobs.group('ocr').create();
+    for (const namespace of ['/a', '/b', '/c']) await jobs.produce({ namespace });
     const panels = dashboard.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
     const variables = dashboard.templating.list.flatMap((each) => /\((.*), \w+\)/.exec(each.query)?.[1] ?? []);
     const alerted = rules.flatMap(({ expr }) => expr.match(/\b(flotilla|process)_\w+(\{.*?\})?/g) ?? []);
