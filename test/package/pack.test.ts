@@ -51,7 +51,7 @@ test('the package contains only the expected files', async () => {
   );
   const strange = files
     .filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path))
-    .filter((path) => !/^cluster-examples\/.*\.(ts|mjs|css|ya?ml|tpl|txt|service)$/.test(path))
+    .filter((path) => !/^cluster-examples\/.*\.(ts|mjs|py|css|ya?ml|tpl|txt|service)$/.test(path))
     .filter((path) => !/^docs\/images\/[\w-]+\.(png|svg)$/.test(path))
     .filter((path) => !/^dist\/rapidoc\/.*LICENSE\.txt$/.test(path))
     .filter((path) => !/^dist\/console\/(licenses\/.*|[\w-]+\.(css|svg|woff2))$/.test(path));
