@@ -116,6 +116,10 @@ export interface Caller {
 /** The `address` of a caller in the node's own process. */
 export const IN_PROCESS = 'in-process';
 
+export function isInProcess({ address, via }: Caller): boolean {
+  return address === IN_PROCESS && via === undefined;
+}
+
 /** The callers without an account. Stored idempotency keys are hashed with these texts, so do not reword them. */
 export const UNNAMED_PRINCIPALS = {
   anonymous: 'anybody',

@@ -445,6 +445,7 @@ function createReplication(
       onErased(erasure, streamOf(replication.cluster.state, group)?.name),
     ),
     purgeDelayMs: config.purgeDelayMs,
+    storeRun: options.environment.storeRun,
     accounts: {
       has: (ref: string) => accountExists(ref, replication.cluster.state),
       catchUp: () => replication.cluster.group.confirmReadIndex(),

@@ -28,7 +28,7 @@ export interface StreamHostOptions {
 /** Per-stream options. */
 export interface HostedStream
   extends OwnOptions,
-    Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs' | 'webhooks'> {
+    Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs' | 'webhooks' | 'storeRun'> {
   readonly purgeDelayMs?: number;
   readonly backupHold?: () => BackupHold;
   readonly accounts?: KnownAccounts;

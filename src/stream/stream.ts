@@ -141,7 +141,8 @@ export class Stream {
     this.checks = new EventChecks({ group, slices });
     this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
     const { events } = this;
-    const consumers = new Consumers({ group, clock, budget, index, events, activeVersion, deferred, matcher }, append);
+    const node = { clock, budget, activeVersion, storeRun: options.storeRun };
+    const consumers = new Consumers({ ...node, group, index, events, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();

@@ -21,10 +21,10 @@ after(() => rmSync(scratch, { recursive: true, force: true }));
 const newDirectory = (): string => mkdtempSync(join(scratch, 'data-'));
 const write = ({ client }: Pick<Store, 'client'>, data: string) => client.produce({ namespace: '/a', data });
 
-function openOn(disk: FailingDisk, dataDir: string): Promise<Store> {
+function openOn(disk: FailingDisk, dataDir: string, options: { port?: number } = {}): Promise<Store> {
   return openIn(
     { ...HOST, openVolume: async (...parts) => ({ ...(await HOST.openVolume(...parts)), disk }) },
-    { dataDir },
+    { dataDir, ...options },
   );
 }
 
@@ -64,6 +64,42 @@ test('closing a store returns its long jobs, so they start at once when it is op
   await until('the job runs again', () => started.length === 2);
   assert.ok(performance.now() - openedMs < LIMITS.workerLeaseMs / 2);
   assert.equal(started[1].attempt, 1);
+});
+
+test('a store that ended without close() waits for its remote long jobs, but not for its own', async (context) => {
+  const [disk, dataDir] = [new FailingDisk(Number.POSITIVE_INFINITY), newDirectory()];
+  const started: Record<string, Delivery[]> = { own: [], remote: [] };
+  const overlapping: string[] = [];
+  const work = (client: FlotillaClient, name: string, ackTimeoutMs: number): void => {
+    const handler = (delivery: Delivery): Promise<void> => {
+      if (started[name].some(({ signal }) => !signal.aborted)) overlapping.push(name);
+      started[name].push(delivery);
+      return aborted(delivery.signal);
+    };
+    client
+      .group(name, { ackTimeoutMs })
+      .run(handler, { maxRunMs: 60_000, stopTimeoutMs: 0 })
+      .catch(() => undefined);
+  };
+  await using store = await openOn(disk, dataDir, { port: 0 });
+  const remote = new FlotillaClient({ hosts: store.address });
+  context.after(() => remote.close());
+  await write(store, 'job');
+  work(store.client, 'own', LIMITS.workerLeaseMs);
+  work(remote, 'remote', 4000);
+  await until('both jobs run', () => started.own.length === 1 && started.remote.length === 1);
+  disk.changesLeft = 0;
+  await assert.rejects(write(store, 'lost'));
+  await assert.rejects(store.closed);
+
+  await using reopened = await open({ dataDir });
+  const openedMs = performance.now();
+  work(reopened.client, 'own', LIMITS.workerLeaseMs);
+  work(reopened.client, 'remote', 4000);
+  await until('its own job runs again', () => started.own.length > 1);
+  assert.ok(performance.now() - openedMs < LIMITS.workerLeaseMs / 2);
+  await until('the remote job runs again', () => started.remote.length > 1);
+  assert.deepEqual(overlapping, []);
 });
 
 test(

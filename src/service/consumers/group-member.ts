@@ -8,6 +8,7 @@ import {
   hasControls,
   ignoreFailure,
   invalidArgument,
+  isInProcess,
   LIMITS,
   logIndex,
   present,
@@ -214,6 +215,7 @@ export class MemberSession {
     const worker = request.worker && {
       id: `${caller.accountRef ?? ''} ${request.worker.id}`,
       claims: request.worker.claims,
+      isInProcess: isInProcess(caller),
       authorize,
     };
     const handle = await stream.consumers.join(group, this.portFor(stream, request, scope), worker);

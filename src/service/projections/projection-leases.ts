@@ -1,4 +1,4 @@
-import { type Caller, FlotillaError, IN_PROCESS, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/index.js';
 import type { Projection } from '../../machine/stream/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -42,7 +42,7 @@ export class ProjectionLeases {
     this.stream = stream;
     this.options = options;
     this.account = accountRefOf(caller, requireCluster(options.view()).state);
-    const run = caller.address === IN_PROCESS && caller.via === undefined ? options.storeRun : undefined;
+    const run = isInProcess(caller) ? options.storeRun : undefined;
     this.host = run === undefined ? undefined : { actor: stream.group.self, run };
   }
 

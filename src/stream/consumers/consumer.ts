@@ -21,6 +21,8 @@ export interface WorkerJoin {
   readonly id: string;
   /** The claims of the jobs that it is running. */
   readonly claims: readonly string[];
+  /** Whether the worker is a client of the embedded store that this node is. */
+  readonly isInProcess?: boolean;
   /** Throws unless the caller may join. Called before anything is stored. */
   readonly authorize: () => void;
 }

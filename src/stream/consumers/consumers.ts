@@ -71,7 +71,7 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 export class Consumers {
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion' | 'storeRun'> & {
     readonly index: EventIndex;
     readonly events: EventLookup;
     readonly deferred: DeferredProgress;

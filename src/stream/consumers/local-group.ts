@@ -21,7 +21,8 @@ import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 import { WorkerRecords } from './worker-records.js';
 
-export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> {
+export interface LocalGroupOptions
+  extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion' | 'storeRun'> {
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
   readonly matcher: RunnerOptions['matcher'];

@@ -23,7 +23,7 @@ export async function joinWorker(group: JoinedGroup, port: ConsumerPort, worker:
   const { id, claims } = worker;
   const leave = (): Promise<void> => local.workers.leave(id);
   try {
-    const record = await local.workers.enter(id, workerLeaseMsOf(state.settings), claims.length > 0);
+    const record = await local.workers.enter(worker, workerLeaseMsOf(state.settings));
     const signer = { secret: record.secret, generation: state.generation };
     // An answer of the last session may still fail, which leaves its job with the worker.
     if (claims.length > 0) await local.runner?.drain();

@@ -4,10 +4,12 @@ import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../base/inde
 import { type GroupSettings, groupCommand, type RecordedWorker } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import type { StreamGroup } from '../base/stream-group.js';
+import type { WorkerJoin } from './consumer.js';
 
 export interface WorkerRecordsOptions {
   readonly group: StreamGroup;
   readonly clock: Clock;
+  readonly storeRun?: string | undefined;
   /** The ids of the workers that hold leases in the current runner. */
   readonly holders: () => ReadonlySet<string>;
   /** Called when no worker is awaited any longer. */
@@ -68,8 +70,10 @@ export class WorkerRecords {
 
   /** Call when the leases in memory are gone. No renewal can be confirmed from then on. */
   leasesLost(): void {
-    const { group, clock } = this.options;
-    const own = this.stored.filter(({ incarnation }) => incarnation === group.incarnation);
+    const { group, clock, storeRun } = this.options;
+    // A client of this embedded store has ended with the run that it was in.
+    const hasEnded = ({ host }: RecordedWorker): boolean => host?.actor === group.self && host.run !== storeRun;
+    const own = this.stored.filter((each) => each.incarnation === group.incarnation && !hasEnded(each));
     this.awaited = new Map(own.map(({ id, leaseMs }) => [id, clock.nowMs() + leaseMs + LIMITS.leaseGraceMs]));
     this.schedule();
   }
@@ -80,18 +84,21 @@ export class WorkerRecords {
   }
 
   /** Resolves when the worker is recorded. Call {@link leave} afterwards, even if this fails. */
-  enter(id: string, wantedMs: number, hasJobs: boolean): Promise<RecordedWorker> {
+  enter({ id, claims, isInProcess }: WorkerJoin, wantedMs: number): Promise<RecordedWorker> {
     // Otherwise the first runner would mistake a new record for one of an earlier term, and wait for its worker.
     if (this.options.group.isEstablishedLeader) this.elected();
     this.sessions.set(id, (this.sessions.get(id) ?? 0) + 1);
     return this.writes.run(async () => {
-      const { incarnation } = this.options.group;
+      const { group, storeRun } = this.options;
+      const { incarnation } = group;
       const known = this.stored.find((each) => each.id === id && each.incarnation === incarnation);
       // Until it gets a response, a worker with jobs relies on its earlier lease.
-      const leaseMs = hasJobs ? Math.max(wantedMs, known?.leaseMs ?? 0) : wantedMs;
+      const leaseMs = claims.length > 0 ? Math.max(wantedMs, known?.leaseMs ?? 0) : wantedMs;
       if (known?.leaseMs === leaseMs && !this.isInDoubt) return known;
       if (known === undefined && this.stored.length >= LIMITS.recordedWorkers) throw tooManyWorkers(this.name);
-      const added = { id, leaseMs, secret: known?.secret ?? randomBytes(16).toString('base64url'), incarnation };
+      const secret = known?.secret ?? randomBytes(16).toString('base64url');
+      const host = isInProcess === true && storeRun !== undefined ? { actor: group.self, run: storeRun } : known?.host;
+      const added = { id, leaseMs, secret, incarnation, ...(host && { host }) };
       await this.write({ removed: [id], added });
       return added;
     });

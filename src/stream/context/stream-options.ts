@@ -57,6 +57,8 @@ export interface StreamOptions {
   /** Set if retention waits for a continuous backup. */
   readonly backupHold?: () => BackupHold;
   readonly accounts?: KnownAccounts;
+  /** A unique id for the current run of an embedded store, from `open` to `close`. */
+  readonly storeRun?: string | undefined;
   readonly streamObserver?: StreamObserver;
   readonly onFatal: (error: unknown) => void;
 }

@@ -54,6 +54,8 @@ export interface RecordedWorker {
   readonly secret: string;
   /** The stream's incarnation. A restored stream ignores the workers of its source. */
   readonly incarnation: string;
+  /** The embedded store in whose process the worker runs. `run` differs each time that the store is opened. */
+  readonly host?: { readonly actor: number; readonly run: string };
 }
 
 /** The replicated state of a consumer group. */
