@@ -57,21 +57,21 @@ test(
   withPage(1, async ({ cluster, jobs, start, stop }) => {
     const sent: string[] = [];
     const sendMail = async (delivery: Delivery): Promise<void> => {
-      if (delivery.event.namespace === '/mails/eve') await delivery.park('no such mailbox');
+      if (delivery.event.namespace === '/mails/.eve/1') await delivery.park('no such mailbox');
       sent.push(delivery.event.namespace);
     };
     void start('mails.run(', { sendMail });
     await until('the first mail is sent', () => sent.length === 1);
-    const { id } = await jobs.produce({ namespace: '/mails/eve' });
+    const { id } = await jobs.produce({ namespace: '/mails/.eve/1' });
     await until('the second is parked', () => sent.length === 2);
-    await jobs.group('failed-mails', { glob: '/$parked/mails/**' }).create();
+    await jobs.group('failed-mails', { subtree: '/$parked/mails' }).create();
     const hook = start('failed-mails');
     await settled(jobs, 'failed-mails');
     await cluster.advanceTime(8 * DAY_MS);
     assert.equal(await countOf(jobs, '/mails/ann'), 0);
     assert.equal((await jobs.group('mails').job(id)).state, 'parked');
     stop();
-    assert.deepEqual(await hook, ['/mails/eve no such mailbox']);
+    assert.deepEqual(await hook, ['/mails/.eve/1 no such mailbox']);
   }),
 );
 
@@ -93,7 +93,7 @@ test(
       await cluster.advanceTime(3.5 * MINUTE_MS);
     }
     open();
-    assert.equal((await caller).at(-1), '/documents/7/recognized Dear Ann');
+    assert.equal((await caller).at(-1), '/ocr/result Dear Ann');
     assert.equal(starts, 1);
   }),
 );
@@ -107,7 +107,9 @@ for (const [outcome, last] of [
     withPage(1, async ({ jobs, start }) => {
       const following = gate();
       const tail = (options: object) => jobs.tail({ ...options, onCaughtUp: following.open });
-      const caller = start('jobs.tail(', { jobs: { produce: jobs.produce.bind(jobs), tail } });
+      const caller = start('jobs.tail(', {
+        jobs: { produce: jobs.produce.bind(jobs), group: jobs.group.bind(jobs), tail },
+      });
       await following.opened;
       const recognize = async ({ id }: Event): Promise<string> => {
         if (outcome === 'cancelled') await jobs.group('ocr').cancel(id);
@@ -116,12 +118,29 @@ for (const [outcome, last] of [
       // Without `onFailure`, the worker warns of its handler's first error.
       const run = (handler: () => Promise<void>, options: object) =>
         jobs
-          .group('ocr', { glob: '/documents/*', maxDeliveries: 1 })
+          .group('ocr', { subtree: '/documents', maxDeliveries: 1 })
           .run(handler, { ...options, onFailure: ignoreFailure });
       void start('recognize(', { recognize, jobs: { publish: jobs.publish.bind(jobs), group: () => ({ run }) } });
-      assert.deepEqual(await caller, ['/documents/7/progress recognizing', last]);
+      assert.deepEqual(await caller, ['/ocr/progress recognizing', last]);
     }),
   );
+
+test(
+  'a later caller gets the result of a job that was parked and replayed',
+  withPage(1, async ({ jobs, start }) => {
+    const ocr = jobs.group('ocr', { subtree: '/documents' });
+    const receipt = await jobs.produce({ namespace: '/documents/.env' });
+    for await (const delivery of ocr.deliveries()) {
+      await delivery.park('unreadable');
+      break;
+    }
+    await ocr.replayParked();
+    void start('recognize(', { recognize: async () => 'Dear Ann' });
+    await until('the job is finished', async () => (await ocr.job(receipt.id)).state === 'finished');
+    const later = { produce: () => receipt, group: () => ocr, tail: jobs.tail.bind(jobs) };
+    assert.deepEqual(await start('jobs.tail(', { jobs: later }), ['/ocr/result Dear Ann']);
+  }),
+);
 
 test(
   'an urgent job runs while bulk jobs occupy all their slots',
@@ -161,11 +180,13 @@ test(
 );
 
 test(
-  'a book is finished once, although one page is parked for longer than max-age',
+  'a book is finished once, although its last page is parked for longer than max-age',
   withPage(1, async ({ cluster, jobs, start }) => {
     let isBroken = true;
     const renderPage = async ({ namespace }: Event): Promise<void> => {
-      if (isBroken && namespace.endsWith('/1')) throw new Error('out of ink');
+      if (!isBroken || !namespace.endsWith('/1')) return;
+      await until('the others are rendered', async () => (await countOf(jobs, '/rendered/*')) === 2);
+      throw new Error('out of ink');
     };
     const group = (name: string, settings: object) => ({
       run: (handler: () => Promise<void>, options: object) =>
@@ -173,14 +194,16 @@ test(
     });
     const quiet = { group, produce: jobs.produce.bind(jobs), aggregate: jobs.aggregate.bind(jobs) };
     void start('renderPage(', { renderPage, jobs: quiet });
-    await until('two pages are rendered', async () => (await countOf(jobs, '/books/7/rendered')) === 2);
+    await until('a page is parked', async () => (await countOf(jobs, '/$parked/pages/**')) === 1);
     await cluster.advanceTime(8 * DAY_MS);
-    assert.deepEqual([await countOf(jobs, '/books/7'), await countOf(jobs, '/books/7/finished')], [0, 0]);
+    assert.equal(await countOf(jobs, '/finished/*'), 0);
     isBroken = false;
     await jobs.group('pages').replayParked();
-    await until('the book is finished', async () => (await countOf(jobs, '/books/7/finished')) > 0);
+    await until('the book is finished', async () => (await countOf(jobs, '/finished/*')) > 0);
     await settled(jobs, 'pages');
-    assert.equal(await countOf(jobs, '/books/7/finished'), 1);
+    assert.equal(await countOf(jobs, '/finished/*'), 1);
+    await cluster.advanceTime(61 * MINUTE_MS);
+    await settled(jobs, 'open-books');
   }),
 );
 
@@ -188,12 +211,14 @@ test(
   'a job that runs twice charges the ledger once',
   withPage(1, async ({ cluster, jobs, start }) => {
     await cluster.client.createStream('ledger');
-    await jobs.append(['5', '5'].map((data) => ({ namespace: '/usage/ann', data })));
-    const billed = (count: number) => until('the jobs ran', async () => (await countOf(jobs, '/usage/*/*')) === count);
+    await jobs.append([5, 7].map((cents) => ({ namespace: '/usage/ann', data: { cents } })));
+    const billed = (count: number) => until('the jobs ran', async () => (await countOf(jobs, '/billed/**')) === count);
     void start('forStream(');
     await billed(2);
     await jobs.group('billing').reset('beginning');
     await billed(4);
-    assert.deepEqual(await textsOf(cluster.client.forStream('ledger').read()), ['5', '5']);
+    const charges: unknown[] = [];
+    for await (const event of cluster.client.forStream('ledger').read()) charges.push(event.value());
+    assert.deepEqual(charges, [{ cents: 5 }, { cents: 7 }]);
   }),
 );
