@@ -121,7 +121,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     // The registry may need the extra certificates that `start` removes.
     execFileSync(process.execPath, [join(ROOT, 'bench/peers/install.mjs')]);
     const { checkout, uses } = recordingCheckout();
-    const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --consumers 10 --rounds 1 --pause 0.05';
+    const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --consumers 10 --rounds 1 --pause 0.05 --counts messages';
     const line = `service ${sizes} --warm-up 0.1 --warm-after 0.6 --peers-warm-after 0.1 --checkout ${checkout}`;
     const output = await outputOf(line, { POSTGRES_BIN: programFolder(), REDIS_BIN: redisFolder() });
     const rows = rowsIn(output);
@@ -180,12 +180,6 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assertFigures(rows, { ms: 20 });
   },
 
-  async 'job-retention'() {
-    const rows = await rowsOf('job-retention --jobs 1000 --pairs 1 --leaders 1');
-    assert.deepEqual([rows[0].keepUnfinished, rows[0].unfinished], [true, 0]);
-    assert.ok(rows.at(-1).median > 0);
-  },
-
   async groups() {
     const rows = await rowsOf('groups --events 500 --rounds 1 --warm-up-rounds 1');
     const round = [
@@ -196,6 +190,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
     ];
     assert.deepEqual(column(rows, 'consume'), [...round, ...round, 'tail with 8 consumers', 'tail']);
     assertFigures(rows, { eventsPerSecond: 10, median: 3 });
+  },
+
+  async 'job-retention'() {
+    const rows = await rowsOf('job-retention --jobs 1000 --pairs 1 --leaders 1');
+    assert.deepEqual([rows[0].keepUnfinished, rows[0].unfinished], [true, 0]);
+    assert.ok(rows.at(-1).median > 0);
   },
 
   async erasure() {

@@ -72,7 +72,17 @@ test('the client bundle includes only the expected source directories', () => {
   const modules = readFileSync(join(installed, 'dist/client.cjs'), 'utf8').matchAll(/^\/\/ src\/(\S+)/gm);
   const paths = [...modules].map(([, path = '']) => path);
   const folders = new Set(paths.map((path) => path.split('/')[0]));
-  assert.deepEqual([...folders].sort(), ['async', 'base', 'client', 'event', 'machine', 'operations', 'rpc', 'wire']);
+  assert.deepEqual([...folders].sort(), [
+    'async',
+    'base',
+    'client',
+    'event',
+    'machine',
+    'operations',
+    'outside',
+    'rpc',
+    'wire',
+  ]);
   assert.deepEqual(
     paths.filter((path) => /^(rpc\/(server|inbound)|machine\/(?!record-kinds))/.test(path)),
     [],

@@ -69,7 +69,15 @@ test(
     for (const maxEvents of [500, 600, 700]) {
       await streams.unary('setStream', {
         stream: '',
-        settings: { maxEvents, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined },
+        settings: {
+          maxEvents,
+          maxBytes: 0,
+          maxAgeMs: 0,
+          schemas: [],
+          violationPolicy: 0,
+          keepUnfinished: 0,
+          writer: undefined,
+        },
       });
       assert.equal((await streams.unary('getStream', { stream: '' })).stream?.settings?.maxEvents, maxEvents);
     }
