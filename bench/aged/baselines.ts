@@ -47,10 +47,12 @@ const INSERT = `
   SELECT namespace, type, tags, metadata, data, key FROM json_populate_recordset(NULL::events, $1)`;
 
 /** The size of a table with the shop's events and of its indexes, without the write-ahead log. */
-export async function postgresBytesOf(shop: Shop, bin: string, port: number): Promise<number> {
+export async function postgresBytesOf(shop: Shop, bin: string, port: number, signal: AbortSignal): Promise<number> {
   await using database = await startDatabase(bin, port, TABLE);
   const { pool } = database;
   for (let first = 0; first < shop.commands; first += WRITTEN_AT_ONCE) {
+    // Otherwise the import would outlast its step, and slow down the next ones.
+    signal.throwIfAborted();
     const commands = times(Math.min(WRITTEN_AT_ONCE, shop.commands - first), (at) => shop.command(first + at));
     await pool.query(INSERT, [JSON.stringify(commands.map(({ event, idempotencyKey: key }) => ({ key, ...event })))]);
   }

@@ -39,9 +39,9 @@ export const MIB = 2 ** 20;
 const COMMANDS_PER_SECOND = 20;
 
 export const STEPS = {
-  async disk({ measure, cluster, shop, port }) {
+  async disk({ measure, cluster, shop, port, signal }) {
     const bin = postgresBin([]);
-    const bytes = bin === '' ? undefined : await postgresBytesOf(shop, bin, port + SECOND_PORT_OFFSET);
+    const bytes = bin === '' ? undefined : await postgresBytesOf(shop, bin, port + SECOND_PORT_OFFSET, signal);
     await measure('disk space', async () => {
       const figures = diskSpaceOf(cluster.directory, shop);
       if (bytes === undefined) return figures;
