@@ -192,10 +192,16 @@ export class RpcServer {
     // The callback is unreliable: since Node.js 24, it fires immediately even with calls in flight.
     this.server.tryShutdown(() => undefined);
     await this.listener?.connectionsEnded(graceMs);
+    // After a GOAWAY, gRPC clients can report a connection that just closes as INTERNAL.
+    this.inbound.interruptCalls('the node is shutting down', () => true);
+    await this.listener?.connectionsEnded(FINAL_STATUS_MS);
     this.server.forceShutdown();
     this.listener?.destroyConnections();
   }
 }
+
+/** How long a closing server waits for its last statuses to be sent. */
+const FINAL_STATUS_MS = 250;
 
 /** The methods that libraries implement, and whether each takes a request stream. */
 const STANDARD_METHODS: readonly (readonly [path: string, requestStream: boolean])[] = [
