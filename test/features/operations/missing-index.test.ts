@@ -135,7 +135,9 @@ test(
     await fill(client);
     const elections = (node: ClusterNode): number =>
       readFileSync(node.logPath, 'utf8').match(/"group":2,.*"role":"leader"/g)?.length ?? 0;
-    const preferred = cluster.nodes.find((node) => elections(node) > 0);
+    // Any replica can win the first election, but the first new stream prefers the lowest actor id.
+    const preferred = cluster.node(1);
+    await until('the preferred leader leads', () => elections(preferred) > 0);
     await builds.restartWithoutIndex([preferred]);
     await command(client, 0);
     const before = elections(preferred);
