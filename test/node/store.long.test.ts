@@ -7,7 +7,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { type Delivery, FlotillaClient, FlotillaError } from '../../src/client/index.js';
 import { openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
-import { open, type Store } from '../../src/node/index.js';
+import { type OpenOptions, open, type Store } from '../../src/node/index.js';
 import { aborted, startWorker } from '../cluster/workers/jobs.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { textsOf } from '../support/in-memory.js';
@@ -21,7 +21,7 @@ after(() => rmSync(scratch, { recursive: true, force: true }));
 const newDirectory = (): string => mkdtempSync(join(scratch, 'data-'));
 const write = ({ client }: Pick<Store, 'client'>, data: string) => client.produce({ namespace: '/a', data });
 
-function openOn(disk: FailingDisk, dataDir: string, options: { port?: number } = {}): Promise<Store> {
+function openOn(disk: FailingDisk, dataDir: string, options: Partial<OpenOptions> = {}): Promise<Store> {
   return openIn(
     { ...HOST, openVolume: async (...parts) => ({ ...(await HOST.openVolume(...parts)), disk }) },
     { dataDir, ...options },
@@ -91,6 +91,7 @@ test('a store that ended without close() waits for its remote long jobs, but not
   disk.changesLeft = 0;
   await assert.rejects(write(store, 'lost'));
   await assert.rejects(store.closed);
+  assert.equal(started.own[0].signal.aborted, true);
 
   await using reopened = await open({ dataDir });
   const openedMs = performance.now();
@@ -145,6 +146,35 @@ test(
     for (const { client } of stores)
       assert.equal((await textsOf(client.read({ consistency: 'confirmed' }))).join(), 'three,three,three,two,two');
     await assert.rejects(open({ dataDir }), /other members; set port/);
+    await Promise.all(stores.map((store) => store.close()));
+  }),
+);
+
+test(
+  'a member with a fatal error aborts its long jobs at another leader before it can be reopened',
+  withCluster({ nodes: 3 }, async ({ dataDir, nodes }, context) => {
+    const disks = nodes.map(() => new FailingDisk(Number.POSITIVE_INFINITY));
+    const peers = nodes.map(({ address }) => address);
+    const stores: Store[] = [];
+    context.after(() => Promise.all(stores.map((store) => store.close())));
+    for (const [at, { port, actor }] of nodes.entries())
+      stores.push(await openOn(disks[at], dataDir, { peers, port, actorId: actor }));
+    const [failing, leader] = stores;
+    await write(leader, 'job');
+    await leader.client.transferLeadership(nodes[1].actor);
+    const started: Delivery[] = [];
+    const handler = (delivery: Delivery): Promise<void> => {
+      started.push(delivery);
+      return aborted(delivery.signal);
+    };
+    const running = failing.client.group('g').run(handler, { maxRunMs: 60_000 });
+    const ended = assert.rejects(running, { code: 'CANCELLED' });
+    await until('the job runs', () => started.length === 1);
+    disks[0].changesLeft = 0;
+    await write(leader, 'fatal');
+    await assert.rejects(failing.closed);
+    assert.equal(started[0].signal.aborted, true);
+    await ended;
     await Promise.all(stores.map((store) => store.close()));
   }),
 );

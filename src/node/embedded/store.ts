@@ -98,17 +98,19 @@ function storeOf(node: GuestNode, bindsPort: boolean, emptySelections: ConnectOp
   const longWorkers = new Set<() => Promise<void>>();
   const clients = new LocalClients({ ...channelOf(node, bindsPort), longWorkers }, emptySelections);
   const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
-  const closed = node.released.then(() => {
+  // A handler can outlast its client. Another leader would wait for its worker, and the store's next run would not.
+  const returnLongJobs = (): Promise<unknown> => Promise.all([...longWorkers].map((returnJobs) => returnJobs()));
+  const closed = node.released.then(async () => {
     if (node.failure === undefined) return;
     // Close the clients, because their connections to other members would keep working.
     if (!node.supervisor.isAlone) void clients.close();
+    await returnLongJobs();
     throw node.failure;
   });
   closed.catch(() => undefined);
   const shutDown = async (): Promise<void> => {
     await clients.close();
-    // A handler can outlast its client, and the next leader would wait for its worker.
-    await Promise.all([...longWorkers].map((returnJobs) => returnJobs()));
+    await returnLongJobs();
     await node.stop();
   };
   let closing: Promise<void> | undefined;
