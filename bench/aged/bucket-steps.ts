@@ -41,15 +41,17 @@ export const BUCKET_STEPS = {
         await untilBackedUp(deployment);
         return {};
       });
+      let original: Original | undefined;
       await measure('checksums of the original', async () => {
         await using client = await deployment.connect();
         const { events, lastId } = await client.stream();
         const digests = await digestsOf(client, new Shop(options.commands), lastId ?? undefined);
-        // A stopping node uploads the last records, which have no events.
-        await deployment.stop([1], 'SIGTERM');
-        writeFileSync(deployment.path(ORIGINAL), JSON.stringify({ events, lastId, digests }));
+        original = { events, lastId: lastId ?? undefined, digests };
         return { events };
       });
+      // A stopping node uploads the last records, which have no events.
+      await deployment.stop([1], 'SIGTERM');
+      writeFileSync(deployment.path(ORIGINAL), JSON.stringify(original));
     });
   },
 
