@@ -141,9 +141,9 @@ const CHECKS: Record<string, () => Promise<void>> = {
         .flatMap((turn) => [`${turn} 20`, `${turn} unpaced`]),
     );
     assert.deepEqual(column(rows, 'counted'), ['load', 'command', 'job', 'application']);
-    assertFigures(rows, { perSecond: 48, p50Ms: 48, p99Ms: 48, handledP50Ms: 24, handledP99Ms: 24, messages: 4 });
+    assertFigures(rows, { perSecond: 48, p50Ms: 48, p99Ms: 48, handledP50Ms: 24, handledP99Ms: 24, Messages: 4 });
     const writes = rows.filter(({ counted }) => counted !== 'load');
-    assertFigures(writes, { entries: 3, syncs: 3 });
+    assertFigures(writes, { 'Log entries': 3, 'Synced writes per node': 3 });
     const unpaced = rows.filter(({ rate }) => rate === 'unpaced');
     for (const name of ['serverCpuUs', 'clientCpuUs']) {
       const stores = column(
