@@ -65,6 +65,8 @@ test(
     await three.kill('SIGKILL');
     await produce('stored only on nodes 1, 2 and 4');
     await Promise.all([one, two].map((node) => node.kill('SIGKILL')));
+    // If it still led, it could send its log to one of the others before it steps down, and that one could win.
+    await until('node 4 does not lead', async () => (await four.status())?.role !== proto.NodeRole.LEADER);
     three.start();
     five.start();
     await cluster.ready([three, four, five]);
