@@ -23,7 +23,14 @@ const nextKind = cycle(times(KINDS, (at) => `kind${at}`));
 /** From the creation of an event to each of its handlers. */
 const delaysMs: number[] = [];
 
-const handle = (event: Event): void => void delaysMs.push(nowMs() - (event.json() as { at: number }).at);
+/** Creates one consumer's handler. It counts each event once, because a new leader may deliver an event again. */
+function createHandler(): (event: Event) => void {
+  const handled = new Set<string>();
+  return (event) => {
+    if (!handled.has(event.id)) delaysMs.push(nowMs() - (event.json() as { at: number }).at);
+    handled.add(event.id);
+  };
+}
 
 function clientOf(stream: ShapeName): FlotillaClient {
   clients[stream] ??= new built.FlotillaClient({ hosts, stream });
@@ -43,10 +50,12 @@ const steps = {
     const { projections, groups, globOf } = SHAPES[shape];
     for (let at = instance; at < projections; at += INSTANCES) {
       const projection = client.projection(`view${at}`, { glob: globOf(at) });
+      const handle = createHandler();
       await new Promise((onActive) => void projection.run((events) => events.forEach(handle), { onActive }));
     }
     for (let at = instance; at < groups; at += INSTANCES) {
       const group = client.group(`worker${at}`, { glob: globOf(at) });
+      const handle = createHandler();
       await group.create();
       void group.run(({ event }) => handle(event));
     }
