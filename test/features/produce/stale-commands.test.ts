@@ -18,6 +18,8 @@ test('on a node that is cut off, a command fails with NO_LEADER, and a load stil
     await cluster.client.produce({ namespace, type: 'revoked' });
     for (const client of [other, caching]) await accessOf(client).read();
     const before = await accessOf(cluster.client).load();
+    // Followers learn of a commit after the client does. This waits until node 3 has.
+    await cluster.advanceTime(0);
     await cluster.partition([3]);
     const granted = await accessOf(cluster.client).change(() => [{ namespace, type: 'granted' }]);
     await writer.produce({ namespace, type: 'granted' });
