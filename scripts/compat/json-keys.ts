@@ -78,7 +78,7 @@ const ONLINE_0_3 = [
   [
     'webhook create j URL --start beginning --backoff 1m -n /jobs/now',
     'webhook attempts j --json',
-    ...['list j', 'retry j --id 1.1', 'park j --id 1.1'].flatMap((words) =>
+    ...['list j', 'show j 1.1', 'retry j --id 1.1', 'park j --id 1.1', 'cancel j 1.1'].flatMap((words) =>
       ['group', 'webhook'].map((noun) => `${noun} jobs ${words} --json`),
     ),
   ],
