@@ -9,11 +9,11 @@ import { decodeObject } from '../../src/backup/bucket/object-format.js';
 import { listHistories } from '../../src/backup/index.js';
 import { generateBackupKey, type ObjectStore, openObjectStore, readBackupKey } from '../../src/objects/index.js';
 import { backUp, backUpAll, backupsIn, listForBackup, verifyBackup } from '../../src/offline/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
 import { linesOf, runNode } from '../offline/rescue-fixture.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { runCli } from '../support/processes/cli.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 /** An object that disappears meanwhile counts, because its replacement may not be listed. */

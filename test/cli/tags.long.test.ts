@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { toArray } from '../cluster/compat/to-array.js';
 import { firstBatchId } from '../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { flotilla } from '../support/processes/command-process.js';
+import { toArray } from '../support/to-array.js';
 
 const QUERY = '[{"tags":["b"]},{"glob":"/3"}]';
 

@@ -8,10 +8,10 @@ import { fetchTagSamples } from '../../src/client/typed/migration/tag-samples.js
 import { Purger } from '../../src/stream/erasure/purger.js';
 import { EventIndex } from '../../src/stream/event-index/index.js';
 import { IndexView } from '../../src/stream/event-index/query/index-view.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
 import { firstBatchId } from '../support/ids.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const ROOT = firstBatchId(1);

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { withTestCluster } from '../support/in-memory.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
+import { toArray } from '../support/to-array.js';
 import { backupFixture } from './backup/fixture.js';
 
 const PLAIN = ['1.1', '2.1', '3.1'];

@@ -15,9 +15,9 @@ import {
 } from '../../src/offline/index.js';
 import { textsOf } from '../backup/fixture.js';
 import { ModelCluster, type ModelStream } from '../backup/model-cluster.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { copyOf, scratchDirectory } from '../storage/fixture.js';
 import { filesHolding } from '../support/stored-markers.js';
+import { toArray } from '../support/to-array.js';
 import { recordsOf } from './backup-fixture.js';
 
 async function prepare(t: TestContext) {

@@ -1,7 +1,7 @@
 /** What a stream should contain. It is a list of ids, and knows nothing of gaps, incarnations or log records. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
+import { toArray } from '../support/to-array.js';
 import { counterOf, idsOf } from './ancestry-fixture.js';
 
 export interface Entry {

@@ -17,8 +17,8 @@ import {
   salvageStream,
   verifyNode,
 } from '../../src/offline/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { FIRST_ACTOR } from '../support/ids.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import '../support/varied-ids.js';
 import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-fixture.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { REFUNDS } from '../../bench/aged/shop.js';
 import type { ReadOptions } from '../../src/client/index.js';
 import type { OPERATIONS, Operation } from '../../src/operations/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
+import { toArray } from '../support/to-array.js';
 import { type GrowthStore, message } from './growth-store.js';
 
 export type Request = (store: GrowthStore, operation: Operation) => Promise<unknown>;

@@ -15,8 +15,8 @@ import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js
 import { Segment } from '../../src/storage/segment/segment.js';
 import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
 import { proto } from '../../src/wire/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { freePort } from '../support/processes/free-ports.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const SEGMENT_BYTES = 64 * 1024;

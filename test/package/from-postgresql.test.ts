@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { versionActive } from '../cluster/upgrade/releases.js';
 import { blocksOf } from '../support/docs.js';
 import { withReadyCluster } from '../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { programFolder, startPostgres } from '../support/processes/postgres.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const HISTORY = `

@@ -9,9 +9,9 @@ import { TraceUseCases } from '../../src/service/read/traces.js';
 import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
 import { StreamUseCases } from '../../src/service/streams/stream-use-cases.js';
 import { packBody } from '../../src/wire/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { readWith } from './read-fixture.js';
 

@@ -5,7 +5,7 @@ import { actorId } from '../../src/base/index.js';
 import { open } from '../../src/node/index.js';
 import { inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.js';
 import { migrateDirectory } from '../../src/upgrade/index.js';
-import { toArray } from '../cluster/compat/to-array.js';
+import { toArray } from '../support/to-array.js';
 import { Unpacked } from './fixtures.js';
 
 test("a member of the first release's cluster migrates, and recovers alone with all events", async (context) => {

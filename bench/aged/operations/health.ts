@@ -1,6 +1,6 @@
 /** The conditions that an operator waits for. */
 import { readdir } from 'node:fs/promises';
-import { toArray } from '../../../test/cluster/compat/to-array.js';
+import { toArray } from '../../../test/support/to-array.js';
 import { ACTORS, type Deployment } from './deployment.js';
 
 /** A node indexes its latest events only when a query needs them. */

@@ -5,7 +5,7 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { present } from '../../../src/base/index.js';
-import { toArray } from '../../../test/cluster/compat/to-array.js';
+import { toArray } from '../../../test/support/to-array.js';
 import type { Application } from './application.js';
 import { ACTORS, clientModuleOf, type Deployment } from './deployment.js';
 import {

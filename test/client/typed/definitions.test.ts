@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import { escapeParameter, unescapeParameter } from '../../../src/event/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { fc } from '../../support/fast-check.js';
 import { idAt } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { shop as bare } from './shop.js';
 

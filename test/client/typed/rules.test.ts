@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
 import { conditionsIn } from '../../../src/http/events/append.js';
 import { createTestCluster } from '../../../src/testing/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
+import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 
 const REGISTERED = '/users/{id}/registered';

@@ -5,9 +5,9 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { start, versionActive } from '../upgrade/releases.js';
 import { releasedClient } from './release-build.js';
-import { toArray } from './to-array.js';
 
 test(
   'released clients read and consume events with occurrence times',

@@ -13,10 +13,10 @@ import { NODE_NAME } from '../../../src/rpc/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { versionActive } from '../upgrade/releases.js';
 import { releaseBuild, releasedClient } from './release-build.js';
-import { toArray } from './to-array.js';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 const STREAMS = ['whole', 'trimmed'];

@@ -13,9 +13,9 @@ import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { releaseBuild } from './release-build.js';
-import { toArray } from './to-array.js';
 
 /** Appends events, adds tags to some, and erases others. */
 async function change(client: FlotillaClient, draws: RandomInputs, records: number): Promise<void> {

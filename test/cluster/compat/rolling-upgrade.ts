@@ -13,10 +13,10 @@ import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { ROOT } from '../../support/processes/command-process.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { relayEveryCall } from './cluster-calls.js';
 import { releaseBuild, releasedClientModule } from './release-build.js';
-import { toArray } from './to-array.js';
 
 interface Origin {
   readonly release: string;

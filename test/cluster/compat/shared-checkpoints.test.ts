@@ -7,10 +7,10 @@ import { restoreInto } from '../../../src/offline/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { versionActive } from '../upgrade/releases.js';
 import { releaseBuild } from './release-build.js';
-import { toArray } from './to-array.js';
 
 test(
   'earlier releases back up shared checkpoints, and 0.3.0 restores the last one of a stopped projection',

@@ -8,9 +8,9 @@ import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { start as run } from '../../features/derived/fixture.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { start, versionActive } from '../upgrade/releases.js';
 import { releasedClient } from './release-build.js';
-import { toArray } from './to-array.js';
 
 const tags = ['t:7'];
 const UPGRADE_NEEDED = { code: 'UPGRADE_NEEDED' };

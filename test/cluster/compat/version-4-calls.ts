@@ -1,8 +1,8 @@
 /** Uses the calls, and the fields of older calls, that release 0.2.0 added. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { toArray } from './to-array.js';
 
 /** `api` is the root of the HTTP API on the client's node. The stream must have no consumer groups or projections. */
 export async function useVersion4(client: FlotillaClient, api: string): Promise<void> {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { parseEventId } from '../../../src/event/index.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { toArray } from './to-array.js';
 
 const tags = ['customer:7'];
 

@@ -1,8 +1,8 @@
 /** Uses the calls, and the fields of older calls, that release 0.4.0 added. */
 import assert from 'node:assert/strict';
 import type { defineEvents, FlotillaClient } from '../../../src/client/index.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { toArray } from './to-array.js';
 
 /** `define` must be from the same release as the client. */
 export async function useVersion6(client: FlotillaClient, define: typeof defineEvents): Promise<void> {

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../compat/to-array.js';
+import { toArray } from '../../support/to-array.js';
 
 const HOUR_MS = 3_600_000;
 

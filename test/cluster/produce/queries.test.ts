@@ -8,8 +8,8 @@ import type { Event } from '../../../src/client/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { programArguments } from '../../support/processes/program.js';
 import { scaled } from '../../support/scale.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { toArray } from '../compat/to-array.js';
 import type { Attempt, Item } from './query-writers.js';
 
 const WRITERS_PROGRAM = fileURLToPath(new URL('./query-writers.ts', import.meta.url));

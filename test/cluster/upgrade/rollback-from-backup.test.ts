@@ -10,8 +10,8 @@ import { withCluster } from '../../support/processes/cluster.js';
 import { ClusterNode } from '../../support/processes/cluster-node.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
+import { toArray } from '../../support/to-array.js';
 import { releaseBuild } from '../compat/release-build.js';
-import { toArray } from '../compat/to-array.js';
 import { start, versionActive } from './releases.js';
 
 const PAGE = 'operations/upgrading.md';

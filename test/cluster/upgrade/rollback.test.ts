@@ -9,10 +9,10 @@ import { guardedFor } from '../../../src/storage/disk/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { Unpacked } from '../../upgrade/fixtures.js';
 import { releaseBuild } from '../compat/release-build.js';
-import { toArray } from '../compat/to-array.js';
 import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
 
 const EVENT = { namespace: '/a', data: 'x' };

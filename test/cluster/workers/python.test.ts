@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { toArray } from '../compat/to-array.js';
+import { toArray } from '../../support/to-array.js';
 import { reaches } from './jobs.js';
 
 test(

@@ -12,7 +12,7 @@ import type * as commandLine from '../../../cli/command-line.js';
 import type * as clients from '../../../src/client/index.js';
 import type * as clientWarnings from '../../../src/client/options/warnings.js';
 import type * as nodes from '../../../src/node/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
+import { toArray } from '../../support/to-array.js';
 import type { Outcome } from './outcomes.js';
 
 const [httpPort, modules = '../../..'] = process.argv.slice(2);

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import * as v from 'valibot';
 import { WebSocket } from 'ws';
 import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureCodedWarnings, captureWarnings } from '../../support/warnings.js';
 

@@ -4,11 +4,11 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
 import type { Event, ReadOptions } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { append, newEvent } from '../../support/processes/cluster-node.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const TIMES = ['2024-01-01', '1969-07-20', '1970-01-01', '2023-01-01', '1970-01-20'].map(

@@ -4,12 +4,12 @@ import { on, once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
 import { proto } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 type Shown = { readonly namespace: string; readonly tags?: readonly string[] | undefined };

@@ -5,8 +5,8 @@ import { after, test } from 'node:test';
 import { z } from 'zod';
 import { ACTIONS } from '../../../src/base/index.js';
 import { defineEvents, type Grant } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const args = ['--status-log', 'audit'];

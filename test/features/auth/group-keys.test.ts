@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const DENIED = { code: 'PERMISSION_DENIED' };

@@ -6,11 +6,11 @@ import { after, test } from 'node:test';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { type EventJson, proto } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { outputOf } from '../../support/docs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;

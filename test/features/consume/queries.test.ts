@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event, EventInput, FilterOptions } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { start } from '../derived/fixture.js';
 
 const EVENTS: readonly EventInput[] = [

@@ -5,11 +5,11 @@ import { seededRandom } from '../../../src/base/index.js';
 import type { Event, FilterOptions, FlotillaClient } from '../../../src/client/index.js';
 import type { NewEvent, QueryItem } from '../../../src/event/index.js';
 import type { FilterTerms } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 

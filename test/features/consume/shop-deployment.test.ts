@@ -1,8 +1,8 @@
 /** Deploys a new version of cluster-examples/shop beside the running one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import { addedStep, CHANGED_SHAPES, CUSTOMERS, openShop, versionWith } from './shop-fixture.js';
 

@@ -1,8 +1,8 @@
 /** Restarts the nodes under cluster-examples/shop, and then replaces its instances twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import {
   addedOrderEvent,

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import { versionWith } from './shop-fixture.js';

@@ -5,11 +5,11 @@ import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventSchemas, type TypedClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const none = z.undefined();

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { FUTURE_ID, ordinalOf } from '../../support/ids.js';
+import { toArray } from '../../support/to-array.js';
 import { restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
 const withStream = await securedNode();

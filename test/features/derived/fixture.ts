@@ -11,9 +11,9 @@ import type {
   ProjectionRunOptions,
   SnapshotOptions,
 } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { ordinalOf } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 export interface Fixture {

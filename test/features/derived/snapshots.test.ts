@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { ordinalOf } from '../../support/ids.js';
+import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 

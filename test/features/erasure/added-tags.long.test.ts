@@ -5,12 +5,12 @@ import { test } from 'node:test';
 import { backUp, eraseInBackup, restoreInto, salvageStream } from '../../../src/offline/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { releasedClient } from '../../cluster/compat/release-build.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { versionActive } from '../../cluster/upgrade/releases.js';
 import { flipNear } from '../../offline/rescue-fixture.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
+import { toArray } from '../../support/to-array.js';
 import { assertGone, assertStored, NODE_ARGS, Person, populate } from './fixture.js';
 
 test(

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SelectedTags } from '../../../src/stream/erasure/selected-tags.js';
 import { ErasureMatcher } from '../../../src/stream/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { versionIsActive } from './fixture.js';
 

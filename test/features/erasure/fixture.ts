@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { TestContext } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 /** A test person whose events contain a different searchable marker in each field. */

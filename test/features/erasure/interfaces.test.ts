@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { assertGone, contents, mentions, Person, versionIsActive } from './fixture.js';
 

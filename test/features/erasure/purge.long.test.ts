@@ -17,10 +17,10 @@ import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import type { RecordPurge } from '../../../src/stream/base/ports.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing } from '../../../src/stream/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
 import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import {
   assertGone,

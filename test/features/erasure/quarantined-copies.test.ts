@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { backUp, restoreInto, salvageStream } from '../../../src/offline/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { assertGone, assertStored, Person, versionIsActive } from './fixture.js';
 

@@ -8,10 +8,10 @@ import { backUp, eraseInBackup, restoreInto, verifyNode } from '../../../src/off
 import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing, RecordPurge } from '../../../src/stream/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { fill, retain } from '../derived/fixture.js';
 import { assertGone, assertStored, contents, Person, versionIsActive } from './fixture.js';

@@ -8,8 +8,8 @@ import { defineEvents } from '../../../src/client/index.js';
 import { backUp, eraseInBackup } from '../../../src/offline/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { filterToProto, proto } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { versionIsActive } from './fixture.js';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { defineEvents, type FlotillaClient, type MigrationReport, type TagValues } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
+import { toArray } from '../../support/to-array.js';
 
 export const REGISTERED = '/users/{id}/registered';
 export const USER = z.object({ email: z.string(), coupon: z.string().optional() });

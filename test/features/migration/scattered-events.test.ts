@@ -3,8 +3,8 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { RaftGroup } from '../../../src/raft-group/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { addresses, importUsers, release } from './fixture.js';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {

@@ -7,8 +7,8 @@ import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/
 import { EventIndex } from '../../../src/stream/event-index/index.js';
 import { IndexView } from '../../../src/stream/event-index/query/index-view.js';
 import { Stream } from '../../../src/stream/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { retain } from '../derived/fixture.js';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.js';
 

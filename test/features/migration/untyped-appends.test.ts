@@ -11,8 +11,8 @@ import { defineEvents, FlotillaError, type Grant } from '../../../src/client/ind
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
 import { Stream } from '../../../src/stream/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const events = defineEvents({

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { start } from '../derived/fixture.js';
 

@@ -6,9 +6,9 @@ import { GroupHost } from '../../../src/raft-group/host/group-host.js';
 import { Replicator } from '../../../src/raft-group/log/replicator.js';
 import { Members } from '../../../src/raft-group/members.js';
 import { LeaderLocator } from '../../../src/service/routing/leader-locator.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const ORDERS = 40;

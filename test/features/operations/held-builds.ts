@@ -8,9 +8,9 @@ import type * as clientModule from '../../../src/client/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { Indexer } from '../../../src/stream/event-index/upkeep/indexer.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 export const ORDERS = 60;

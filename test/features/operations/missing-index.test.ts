@@ -9,9 +9,9 @@ import { EventIndex, Search } from '../../../src/stream/event-index/index.js';
 import { BuildProgress } from '../../../src/stream/event-index/upkeep/build-progress.js';
 import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.js';
 import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { checkReadersOutlastBuild, fill, holdBuilds, isBuilding, ORDERS, PROGRESS } from './held-builds.js';
 

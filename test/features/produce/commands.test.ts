@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 
 const add = (name: string, data: number): EventInput => ({ namespace: `/accounts/${name}`, data });
 const amountOf = (event: Event): number => Number(event.json());

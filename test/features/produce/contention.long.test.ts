@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 
 test('20 clients that contend for one aggregate need at most four attempts per command', async () => {
   await using cluster = await startTestCluster();

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type Event, type FlotillaClient } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { FUTURE_ID, firstBatchId, idAt } from '../../support/ids.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 
 const cluster = await startTestCluster({ nodes: 1 });

@@ -11,9 +11,9 @@ import {
   verifyBackup,
   verifyNode,
 } from '../../../src/offline/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { newMarker } from '../../support/stored-markers.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { backupFixture, untilBackedUp } from '../backup/fixture.js';

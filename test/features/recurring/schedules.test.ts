@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents, type FlotillaClient, type RecurringOptions } from '../../../src/client/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { startTestCluster } from '../../support/in-memory.js';
+import { toArray } from '../../support/to-array.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

@@ -6,13 +6,13 @@ import { compileGlob, formatEventId } from '../../../src/event/index.js';
 import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
 import type { Stream } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
+import { toArray } from '../../support/to-array.js';
 import { filled } from './filled-stream.js';
 import { scanAll } from './scan-model.js';
 

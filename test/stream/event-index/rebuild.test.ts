@@ -7,12 +7,12 @@ import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
 import { WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
-import { toArray } from '../../cluster/compat/to-array.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
+import { toArray } from '../../support/to-array.js';
 import { aggregate, allowFormat, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
 import { addRandomTags, compareWithScan, scanAll } from './scan-model.js';
 
