@@ -54,7 +54,6 @@ const INNER_LAYERS = {
     'options',
   ],
   'src/stream': [
-    'compat',
     'added-tags',
     'erasure',
     'projections',
@@ -186,8 +185,7 @@ module.exports = {
       name: 'only-tools-load-offline',
       comment: 'the server must not load the offline tools; only the commands that use them do',
       severity: 'error',
-      // The package root re-exports them under their deprecated names, so the server does not import it.
-      from: { path: '^(src/(?!offline/)|cli/server/serve)', pathNot: '^src/node/(index|compat/offline-tools)\\.ts$' },
+      from: { path: '^(src/(?!offline/)|cli/server/serve)' },
       to: { path: '^src/offline/', reachable: true },
     },
     {

@@ -16,7 +16,6 @@ import {
   type StreamObserver,
 } from '../stream/index.js';
 import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
-import { mirrorDeprecated } from './compat/deprecated-metrics.js';
 
 const LOGGED_RANGES = 100;
 const INDEX_PROGRESS = {
@@ -192,7 +191,6 @@ export function collectMemberMetrics(
     metrics.diskPressure.set(space.pressure);
     const measured = oldestStreams(replication, measuredStreams);
     mirrorStreams(replication, metrics, measured);
-    mirrorDeprecated(replication, space, metrics);
     return Promise.all([mirrorConsumerGroups(measured, metrics), mirrorProjections(measured, metrics)]);
   });
 }

@@ -448,11 +448,6 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   // Stopping
 
-  /** @deprecated Use {@link transferLeadership}. */
-  handOver(timeoutMs: number, to?: ActorId): Promise<boolean> {
-    return this.transferLeadership(timeoutMs, to);
-  }
-
   /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
   async transferLeadership(timeoutMs: number, to?: ActorId): Promise<boolean> {
     const { core, clock, inbox } = this.parts;

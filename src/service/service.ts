@@ -69,8 +69,8 @@ export interface ServiceObserver {
 }
 
 /**
- * A node's transport-independent API, used by gRPC, HTTP and embedding programs. Each operation takes the caller as its
- * first argument, authorizes it before acting, and fails with a FlotillaError.
+ * A node's transport-independent API, used by gRPC and HTTP. Each operation takes the caller as its first argument,
+ * authorizes it before acting, and fails with a FlotillaError.
  */
 export class Service {
   readonly events: EventUseCases;
@@ -104,8 +104,6 @@ export class Service {
   readonly diagnostics: DiagnosticsUseCases;
   /** Accepts batches from producers until it is drained. */
   readonly admission: AppendAdmission;
-  /** @deprecated Use {@link admission}. */
-  readonly intake: AppendAdmission;
 
   constructor(options: ServiceOptions) {
     const { streams, limits, metrics, storage, view, fetchNodeStatus, readResources, observer } = options;
@@ -115,7 +113,6 @@ export class Service {
       metrics,
       activeVersion: () => versionView().cluster?.activeVersion ?? 0,
     });
-    this.intake = this.admission;
     const dispatcher = new Dispatcher(options.relay, streams, versionView);
     this.relayedCalls = dispatcher.relayed;
     this.events = new EventUseCases({

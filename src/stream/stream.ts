@@ -40,7 +40,6 @@ import { DeferredProgress } from './base/deferred-progress.js';
 import { arrivalMs, LogPositions } from './base/log-positions.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './base/ports.js';
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.js';
-import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
@@ -288,7 +287,7 @@ export class Stream {
   /** Appends a consumer group's progress, atomically with a batch if there is one. */
   private async settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
-    const actor = batch.receivedBy ?? batch.takenInBy ?? group.self;
+    const actor = batch.receivedBy ?? group.self;
     const place = await this.appender.append(actor, { progress, ...batch }, (command) => group.propose(command));
     // An earlier append stored the events, but the deliveries must still be settled.
     if (place.isDuplicate) await this.settle(progress);
@@ -331,11 +330,6 @@ export class Stream {
       'PRODUCER_FENCED',
       `name: another client opened producer "${name}" concurrently and took it over`,
     );
-  }
-
-  /** @deprecated Use {@link search} and {@link namespaces}. */
-  byNamespace(slices: TimeSlices = UNSLICED): NamespaceReads {
-    return namespaceReadsOf(this, slices);
   }
 
   /** Starts a search for the committed events of a query, or of some namespaces. */

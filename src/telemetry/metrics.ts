@@ -2,7 +2,6 @@ import { collectDefaultMetrics, Registry } from 'prom-client';
 import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode, PROJECTION_STATES } from '../base/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
-import { deprecatedMetrics } from './compat/deprecated-metrics.js';
 import { EventLoopMonitor } from './event-loop-delay.js';
 import { type Instruments, instrumentsOf } from './instruments.js';
 
@@ -74,7 +73,6 @@ export function registerMetrics(registry: Registry, ownsProcess: boolean) {
     ),
     threads: threadMetrics(instruments),
     ...processGauges,
-    ...deprecatedMetrics(instruments),
     /** Runs `callback` at the start of each scrape, so that it can update gauges. */
     onCollect: (callback: () => unknown): void => {
       callbacks.push(callback);

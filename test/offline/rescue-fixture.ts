@@ -4,7 +4,9 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ClientOptions, FlotillaClient } from '../../src/client/index.js';
-import { createLogging, createMetrics, resolveConfig, startNode } from '../../src/node/index.js';
+import { resolveConfig } from '../../src/node/config/index.js';
+import { startNode } from '../../src/node/node-supervisor.js';
+import { createLogging, createMetrics } from '../../src/telemetry/index.js';
 import { afterwards } from '../storage/fixture.js';
 
 /** Starts a single node in this process. */

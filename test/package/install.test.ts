@@ -13,12 +13,12 @@ import { packedPackage, ROOT, run } from './packed-package.js';
 const PNPM = 'pnpm@12.31.0';
 
 const PROGRAM = `
-import { startNode } from 'flotilla';
+import { open } from 'flotilla';
 import { FlotillaClient } from 'flotilla/client';
 import { verifyBackup } from 'flotilla/offline';
 const client = new FlotillaClient({ hosts: process.argv[2] });
 const { id } = await client.produce({ namespace: '/installed' });
-console.log((await client.get(id)).namespace, typeof startNode, typeof verifyBackup);
+console.log((await client.get(id)).namespace, typeof open, typeof verifyBackup);
 await client.close();
 `;
 

@@ -23,9 +23,9 @@ test("the installed package's command runs and prints its version", async () => 
 test('the exports of the installed package load', async () => {
   const { folder } = await packedPackage();
   const program = [
-    "import { startNode } from 'flotilla'; import { FlotillaClient } from 'flotilla/client';",
+    "import { open } from 'flotilla'; import { FlotillaClient } from 'flotilla/client';",
     "import { verifyBackup } from 'flotilla/offline';",
-    'console.log(typeof startNode, typeof FlotillaClient, typeof verifyBackup);',
+    'console.log(typeof open, typeof FlotillaClient, typeof verifyBackup);',
   ].join(' ');
   const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', program], { cwd: folder });
   assert.equal(stdout, 'function function function\n');

@@ -10,7 +10,7 @@ import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 
 /** Lists the public use cases of every part of the service, whether they are methods or fields. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {
-  const { relayedCalls: _, admission: __, intake: ___, clientEndpoint: ____, ...useCaseGroups } = service;
+  const { relayedCalls: _, admission: __, clientEndpoint: ___, ...useCaseGroups } = service;
   return Object.entries(useCaseGroups).flatMap(([group, useCases]) =>
     [...Object.getOwnPropertyNames(Object.getPrototypeOf(useCases)), ...Object.keys(useCases)]
       .filter((name) => Object.getOwnPropertyDescriptor(Object.getPrototypeOf(useCases), name)?.get === undefined)

@@ -308,16 +308,6 @@ export class AppendAdmission {
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
 
-  /** @deprecated Use {@link validate}. */
-  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
-    return this.validate(caller, batch, stream);
-  }
-
-  /** @deprecated Use {@link toRelayed}. */
-  passOn(batch: NewBatch): RelayedBatch {
-    return this.toRelayed(batch);
-  }
-
   /** Resolves once the batch is durable. */
   async receiptFor(
     stream: Stream,

@@ -76,16 +76,6 @@ export class RelayedCalls {
     return answer.is;
   }
 
-  /** @deprecated Use {@link register}. */
-  answerTo(name: string, answer: RelayHandler): void {
-    this.register(name, answer);
-  }
-
-  /** @deprecated Use {@link call}. */
-  ask(to: ActorId, caller: Caller, call: NewCall, signal?: AbortSignal): Promise<unknown> {
-    return this.call(to, caller, call, signal);
-  }
-
   open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): OutboundCall {
     const { isLasting } = options;
     const kind = isLasting ? 'streaming' : 'calls';

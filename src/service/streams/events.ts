@@ -7,7 +7,6 @@ import { compileStoredFilter, type proto } from '../../wire/index.js';
 import { snapshotAccess } from '../aggregates/snapshot-access.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
-import { unnamedProducer } from '../compat/unnamed-producer.js';
 import {
   type AppendAdmission,
   arrivedBatch,
@@ -23,6 +22,7 @@ import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
 import { mayHaveReceipt } from '../produce/receipt-scope.js';
+import { unnamedProducer } from '../produce/unnamed-producer.js';
 import { findChannel } from '../read/channels.js';
 import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
 import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';

@@ -104,8 +104,6 @@ export interface SubmittedBatch extends BatchOptions {
   readonly body: PackedBody;
   /** The node that received the batch. Default: this node. */
   readonly receivedBy?: ActorId | undefined;
-  /** @deprecated Use {@link receivedBy}. */
-  readonly takenInBy?: ActorId | undefined;
   /**
    * Whether the stream generated the batch itself, such as a parked copy. Such batches bypass the writer restriction.
    */

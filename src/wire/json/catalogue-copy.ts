@@ -1,8 +1,4 @@
-/**
- * The cluster metadata that a backup needs besides the streams' logs.
- *
- * @deprecated In an application, use `backUpAll` from `flotilla/offline`.
- */
+/** The cluster metadata that a backup needs besides the streams' logs. */
 export interface CatalogueCopy {
   readonly clusterId: string;
   /** The index in the log of group 0. Of two copies, the newer one has the higher index. */

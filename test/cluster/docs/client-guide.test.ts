@@ -28,7 +28,3 @@ test(
     assert.equal(await outputOf('guides/aggregates.md', 'library.change(', node), '2\n');
   }),
 );
-
-test('the startNode example starts a node and exits', async () => {
-  assert.match(await outputOf('reference/compatibility.md', 'startNode(', { address: '' }), /^127\.0\.0\.1:\d+\n$/);
-});

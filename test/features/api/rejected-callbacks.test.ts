@@ -2,10 +2,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents } from '../../../src/client/index.js';
-import { createLogging, verifyStopped } from '../../../src/node/index.js';
-import { backUp, restoreFrom, verifyBackup, verifyBackupHistory } from '../../../src/offline/index.js';
+import { backUp, restoreFrom, verifyBackup, verifyBackupHistory, verifyNode } from '../../../src/offline/index.js';
 import { scratchDirectory } from '../../storage/fixture.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
@@ -122,24 +120,9 @@ test('the checks of a stopped node and of its backup finish if their onProgress 
   await store.client.produce({ namespace: '/a' });
   await store.close();
   const warnings = captureCodedWarnings(context);
-  assert.deepEqual((await verifyStopped({ dataDir: path('data'), actor: FIRST_ACTOR }, rejecting('node'))).damages, []);
+  assert.deepEqual((await verifyNode({ dataDir: path('data'), actor: FIRST_ACTOR }, rejecting('node'))).damages, []);
   assert.deepEqual((await verifyBackupHistory({ url }, rejecting('history'))).damages, []);
   assert.deepEqual(rejectionsIn(warnings), ['onProgress failed: history', 'onProgress failed: node']);
-});
-
-test('a log continues if its onDrop rejects', async (context) => {
-  const warnings = captureCodedWarnings(context);
-  const destination = { kind: 'file', path: join(await scratchDirectory(context), 'log') } as const;
-  const logging = createLogging({
-    levels: { default: 'info', modules: {} },
-    destination,
-    actor: 1,
-    onDrop: rejecting('down'),
-  });
-  logging.logger('node').error({}, 'x'.repeat(LIMITS.logBufferBytes));
-  logging.close?.();
-  await until('it has warned', () => warnings.length > 0);
-  assert.deepEqual(rejectionsIn(warnings), ['onDrop failed: down']);
 });
 
 test(

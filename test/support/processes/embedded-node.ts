@@ -6,7 +6,12 @@ import { ClusterNode } from './cluster-node.js';
 import type { Exit } from './command-process.js';
 
 /** Imported lazily, because the tests that start processes do not need the server's code. */
-export const loadServer = () => import('../varied-ids.js').then(() => import('../../../src/node/index.js'));
+export async function loadServer() {
+  await import('../varied-ids.js');
+  const { startNode } = await import('../../../src/node/node-supervisor.js');
+  const { createLogging, createMetrics } = await import('../../../src/telemetry/index.js');
+  return { startNode, createLogging, createMetrics };
+}
 
 /**
  * A node with real ports and files that runs in the test's own process. It can be stopped and restarted, but it cannot

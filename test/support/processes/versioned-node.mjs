@@ -1,5 +1,6 @@
 import { runServer } from '../../../dist/cli/server/serve.js';
-import { resolveConfig, startNode } from '../../../dist/src/node/index.js';
+import { resolveConfig } from '../../../dist/src/node/config/index.js';
+import { startNode } from '../../../dist/src/node/node-supervisor.js';
 import { preventExitDeadlock } from '../../../dist/src/platform/index.js';
 
 preventExitDeadlock();

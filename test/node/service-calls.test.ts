@@ -3,14 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import {
-  createLogging,
-  createMetrics,
-  type RunningNode,
-  resolveConfig,
-  startNode,
-  unrestricted,
-} from '../../src/node/index.js';
+import { resolveConfig } from '../../src/node/config/index.js';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
+import { unrestricted } from '../../src/service/index.js';
+import { createLogging, createMetrics } from '../../src/telemetry/index.js';
 
 const PROGRAM = unrestricted('this program');
 
@@ -32,7 +28,7 @@ async function startHere(context: TestContext): Promise<RunningNode> {
   }
 }
 
-test('a program that embeds a node appends and reads without a socket', async (context) => {
+test('the service appends and reads without a transport', async (context) => {
   const { service } = await startHere(context);
   const data = Buffer.from('hello');
   const events = ['/a', '/b', '/a'].map((namespace) => ({ namespace, data }));

@@ -3,8 +3,8 @@ import { UNNAMED_EPOCH } from '../../machine/stream/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
 
 /**
- * Handles `OpenProducer` without a name, which clients of release 0.1.0a send. Nothing is written to the log, because
- * an unnamed producer is registered by its first batch.
+ * Handles `OpenProducer` without a name. Nothing is written to the log, because an unnamed producer is registered by
+ * its first batch.
  */
 export function unnamedProducer(): OpenedProducer {
   const id = Number(BigInt.asUintN(53, randomBytes(8).readBigUInt64LE()));
