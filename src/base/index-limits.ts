@@ -16,8 +16,6 @@ export const INDEX_LIMITS = {
   indexQuietBytes: 2 * MiB,
   /** The share of one CPU core that purging a large index run may use. */
   indexPurgeShare: 1 / 6,
-  /** The share of the main thread that converting an index may use while its stream serves requests. */
-  indexConversionShare: 1 / 3,
   /** The uncompressed size at which a file of a run ends. A purge and a repair replace whole files. */
   indexFileBytes: 4 * MiB,
   /** The index files that a node keeps open. */

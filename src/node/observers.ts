@@ -21,7 +21,6 @@ const LOGGED_RANGES = 100;
 const INDEX_PROGRESS = {
   build: { running: 'building the index', ended: 'the index has caught up' },
   repair: { running: 'index repair in progress', ended: 'index repair finished' },
-  conversion: { running: 'index conversion in progress', ended: 'index conversion finished' },
 };
 
 /** Records a Raft group's events in the node-wide metrics and logs the important ones. */

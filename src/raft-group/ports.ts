@@ -194,14 +194,10 @@ export interface ReplicaQuarantine {
   release(group: GroupId): Promise<void>;
 }
 
-export interface RestoredGroup extends NewGroup {
-  /** If set, the records are also indexed, and must only be appended. */
-  readonly indexFormat?: 2 | 3;
-}
-
 /** Storage that can restore a Raft group from elsewhere, alongside its existing ones. */
 export interface GroupRestoring {
-  restoreGroup(created: RestoredGroup): Promise<UnfinishedGroup>;
+  /** The records are also indexed, so they must only be appended. */
+  restoreGroup(created: NewGroup): Promise<UnfinishedGroup>;
 }
 
 /** A Raft group being restored. It exists only after `finish`, and an earlier crash leaves no trace of it. */

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, logIndex } from '../base/index.js';
-import type { GroupDirectory, RestoredGroup, UnfinishedGroup } from '../raft-group/index.js';
+import type { GroupDirectory, NewGroup, UnfinishedGroup } from '../raft-group/index.js';
 import { IndexWriter } from '../stream/event-index/index.js';
 import { PurgeProof, type StreamStorage } from '../stream/index.js';
 import { EMPTY_LOG_TAIL } from '../wire/index.js';
@@ -18,10 +18,7 @@ export interface StagingOptions {
 }
 
 /** Builds a restored replica in a separate storage, so that a failed write there does not stop the node. */
-export async function stageGroup(
-  { indexFormat, ...created }: RestoredGroup,
-  options: StagingOptions,
-): Promise<UnfinishedGroup> {
+export async function stageGroup(created: NewGroup, options: StagingOptions): Promise<UnfinishedGroup> {
   const { disk, isDiskOk, path, open, publish } = options;
   const { group } = created;
   const groupsPath = unfinishedPathOf(path);
@@ -42,9 +39,8 @@ export async function stageGroup(
       if (!isDiskOk()) throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
       await own.persist([{ group, ...write }]);
       lastIndex = write.records.at(-1)?.index ?? write.truncateAfter ?? write.snapshot?.before.index ?? lastIndex;
-      indexWriter ??=
-        indexFormat && new IndexWriter(own.group(group), write.snapshot?.before ?? EMPTY_LOG_TAIL, indexFormat);
-      await indexWriter?.add(write.records);
+      indexWriter ??= new IndexWriter(own.group(group), write.snapshot?.before ?? EMPTY_LOG_TAIL);
+      await indexWriter.add(write.records);
       proof ??= new PurgeProof(own.group(group), write.snapshot);
       proof.add(write.records);
     },

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Semaphore } from '../async/index.js';
-import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
-import { FEATURES, versionHas } from '../operations/index.js';
+import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf, VERSION_7 } from '../base/index.js';
 import type {
   Clock,
   GroupDirectory,
@@ -141,7 +140,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         writeInThread: disk.isOfHost === true ? writeInThread : undefined,
       },
       repair: this.repairContext,
-      thinsCheckpoints: () => versionHas(guardedVersionOf(directory.identity), FEATURES.sparseCheckpoints),
+      thinsCheckpoints: () => guardedVersionOf(directory.identity) >= VERSION_7,
       onFailure: fail,
     };
     const { stores } = this;

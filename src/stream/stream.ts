@@ -47,7 +47,7 @@ import type { StreamOptions } from './context/stream-options.js';
 import { Eraser } from './erasure/eraser.js';
 import { HiddenEvents } from './erasure/hidden-events.js';
 import { Purger } from './erasure/purger.js';
-import { EventIndex, type IndexFormat, loadRows, Search, type SearchOptions } from './event-index/index.js';
+import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
 import { AggregateSnapshots } from './lookup/aggregate-snapshots.js';
 import type { Descendant } from './lookup/descendant-search.js';
@@ -120,8 +120,7 @@ export class Stream {
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     const observer = streamObserver?.index;
     const purgedThrough = (): number => stored.purge?.through ?? 0;
-    const format = (): IndexFormat => (activeVersion.has(FEATURES.splitIndexRuns) ? 3 : 2);
-    const indexed = { log: group, stored, purgedThrough, format };
+    const indexed = { log: group, stored, purgedThrough };
     const index = new EventIndex({ budget: budget.index, clock, observer, onFatal, ...indexed });
     this.index = index;
     this.events = new EventLookup(group, index);

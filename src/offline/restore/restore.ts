@@ -260,7 +260,7 @@ async function writeStream(
   const hardState = { term: term(Math.max(1, restore.lastTerm)), vote: undefined };
   await storage.persist([{ group, records: [], hardState, ...snapshot }]);
   const log = storage.group(group);
-  const indexWriter = new IndexWriter(log, before, 3);
+  const indexWriter = new IndexWriter(log, before);
   const proof = new PurgeProof(log, snapshot.snapshot);
   /** The previous chunk's write, which runs while the next chunk is read. */
   let writing = Promise.resolve();

@@ -7,7 +7,7 @@ import {
   messageOf,
 } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorizeCall } from '../auth/authorize.js';
@@ -91,8 +91,7 @@ export class RestoreUseCases {
   private async begin(caller: Caller, { stream, replicas, checkpointBytes }: proto.RestoreStart): Promise<Restoring> {
     const { catalogue, storage, view } = this.options;
     const entry = await catalogue.beginRestore(caller, { stream, replicas });
-    const indexFormat = view().cluster?.has(FEATURES.splitIndexRuns) === true ? 3 : 2;
-    const log = new RestoredLog({ storage, indexFormat, entry, self: view().self, checkpointBytes });
+    const log = new RestoredLog({ storage, entry, self: view().self, checkpointBytes });
     return { stream, entry, log };
   }
 

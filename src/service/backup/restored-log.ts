@@ -37,7 +37,6 @@ export interface RestoredLogOptions {
   /** The node that performs the restore. */
   readonly self: NodeInstance;
   readonly checkpointBytes: number;
-  readonly indexFormat: 2 | 3;
 }
 
 interface OpenLog {
@@ -104,7 +103,7 @@ export class RestoredLog {
   }
 
   private async begin(checkpoint: Uint8Array): Promise<OpenLog> {
-    const { storage, self, entry, indexFormat } = this.options;
+    const { storage, self, entry } = this.options;
     const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
     const isWhole = before.index === 0;
     const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
@@ -116,13 +115,7 @@ export class RestoredLog {
       members: [{ actor: self.actor, instance: self.instance }],
     };
     const { group, incarnation } = entry;
-    const unfinished = await storage.restoreGroup({
-      group,
-      incarnation,
-      machine: STREAM_KIND.name,
-      membership,
-      indexFormat,
-    });
+    const unfinished = await storage.restoreGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
     const log = { group: unfinished, machine, copied: before, tail: before };
     if (isWhole) return log;
     this.log = log;

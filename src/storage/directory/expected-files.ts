@@ -1,5 +1,4 @@
-import type { GroupId } from '../../base/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
+import { type GroupId, VERSION_6 } from '../../base/index.js';
 import { guardedVersionOf } from '../disk/index.js';
 import { groupIdsAmong, type NodeIdentity } from './node-files.js';
 
@@ -49,8 +48,7 @@ export class ExpectedFiles {
  * it in the identity without updating it.
  */
 export function withExpectedFiles(identity: NodeIdentity, names: readonly string[]): NodeIdentity {
-  if (identity.clusterId === undefined || !versionHas(guardedVersionOf(identity), FEATURES.expectedFiles))
-    return identity;
+  if (identity.clusterId === undefined || guardedVersionOf(identity) < VERSION_6) return identity;
   return identity.expectedFiles?.join() === names.join() ? identity : { ...identity, expectedFiles: names };
 }
 

@@ -37,11 +37,11 @@ export function sampleTag(stream: SampledStream, request: SampleRequest): Promis
   });
 }
 
-/** False if a search would scan many records, because the index is not converted yet or cannot be written. */
+/** False if a search would scan many records, because the index is unavailable. */
 async function canSearch({ group, index }: SampledStream, { afterCounter, slices }: SampleRequest): Promise<boolean> {
   const to = group.state.appliedIndex;
-  const unconverted = (await index.query(to, (view) => view.unconvertedThrough, slices)) ?? to;
-  return unconverted === 0 || index.isShort({ from: await indexAfter(group, afterCounter), to: unconverted });
+  const isIndexed = await index.query(to, () => true, slices);
+  return isIndexed ?? index.isShort({ from: await indexAfter(group, afterCounter), to });
 }
 
 async function eventsAtEnd(

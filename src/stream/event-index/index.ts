@@ -1,7 +1,7 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
 export { EventIndex } from './event-index.js';
-export { FORMS, type IndexFormat, type Span } from './keys/posting.js';
+export { FORMS, type Span } from './keys/posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';
 export { hasTagNamed } from './keys/tag-names.js';
 export { eventsAt } from './links/events-at.js';

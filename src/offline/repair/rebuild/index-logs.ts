@@ -17,7 +17,7 @@ export async function indexLogs(node: StoppedFolder, onIndexed?: OnIndexed): Pro
     let done = 0;
     for (const log of logs) {
       const { begin, tail } = log.recovered;
-      const writer = new IndexWriter(log, begin, 3);
+      const writer = new IndexWriter(log, begin);
       try {
         await writer.addStored(tail.index, (index) => onIndexed?.((done + index - begin.index) / total));
         await writer.finish();

@@ -19,7 +19,7 @@ export const KEY_KINDS = {
   snapshot: 5,
   /** The hash of an idempotency key. */
   idempotency: 6,
-  /** The hash of a type. From format 3 on, tag names follow. See tag-names.ts. */
+  /** The hash of a type, and tag names. See tag-names.ts. */
   type: 7,
   /** A tag, a zero byte and the hash of a type, so that a query for both skips the tag's other events. */
   tag: 8,

@@ -100,12 +100,11 @@ function* grouping(
     writeRow(encoded, event);
     const bytes = encoded.byteLength - start;
     const typeHash = typeHashOf(type);
-    const suffix = sink.tagNames?.suffixOf(gained[at]);
+    const suffix = sink.tagNames.suffixOf(gained[at]);
     sink.noteTagged(typeHash, namespace);
     add(keyOf(namespace), at, bytes);
-    if (type !== '') add(typeKey(typeHash) + (suffix ?? ''), at, bytes);
-    if (suffix !== undefined)
-      for (const key of componentKeysOf(namespace, suffix)) add(key, at, Number.POSITIVE_INFINITY);
+    if (type !== '') add(typeKey(typeHash) + suffix, at, bytes);
+    for (const key of componentKeysOf(namespace, suffix)) add(key, at, Number.POSITIVE_INFINITY);
     for (const tag of tags)
       add(tagKey(tag, typeHash), at, tags.length > COPIED_TAGS ? Number.POSITIVE_INFINITY : bytes);
     if (offsets.push(encoded.byteLength) % EVENTS_AT_ONCE === 0) yield;

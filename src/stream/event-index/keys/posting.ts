@@ -53,8 +53,7 @@ export interface PostingSink {
 
 /** Receives the postings of events. */
 export interface EventSink extends PostingSink {
-  /** Undefined in format 2, which has neither tag names in its keys nor component keys. */
-  readonly tagNames: TagNames | undefined;
+  readonly tagNames: TagNames;
   /** Gives a key the posting that was written last. */
   repeat(key: string, second?: string, third?: string): void;
   /** Must be called for each event with tags. */
@@ -218,9 +217,6 @@ export interface KeyCursor {
   summarize(key: string, span: Span): Promise<KeySummary | undefined> | KeySummary | undefined;
 }
 
-/** Releases 0.3.0 and 0.4.0 use format 2. Format 3 has more kinds of keys, and needs cluster version 7. */
-export type IndexFormat = 2 | 3;
-
 /** The records after log index `after`, up to `tail`. */
 export interface Coverage {
   readonly after: number;
@@ -239,7 +235,6 @@ export interface PartShapes {
 
 /** A memory table or a run. */
 export interface IndexPart extends Coverage {
-  readonly format: IndexFormat;
   /** False if the part certainly lacks the key `UNLISTED_TAGS`, which saves every query by tag a lookup. */
   readonly hasUnlistedTags: boolean;
   /** Whether the part may have link keys, whose postings belong to earlier records than it covers. */

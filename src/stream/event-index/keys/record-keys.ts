@@ -140,9 +140,7 @@ export class RecordKeys {
     const idsMax = Math.floor(plainBytes / BYTES_PER_ID);
     yield* this.addingTags(copiedBelow, Math.max(1, idsMax));
     const fewIds = Math.max(FEW_IDS, idsMax);
-    // Earlier releases would look up the ids of a common type even if its small records are cheaper to scan.
-    const typeIds = this.sink.tagNames === undefined ? idsMax : fewIds;
-    for (const events of this.types.values()) if (this.isDue(this.list(events, typeIds))) yield;
+    for (const events of this.types.values()) if (this.isDue(this.list(events, fewIds))) yield;
     for (const events of this.parents.values()) if (this.isDue(this.list(events, fewIds))) yield;
     yield* this.addingComponents(fewIds);
   }
@@ -202,14 +200,13 @@ export class RecordKeys {
       const parent = columns.parents && body.parentOf(position);
       if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
       const tags = body.tagsOf(position);
-      const suffix = this.sink.tagNames?.suffixOf(tags);
-      if (suffix !== undefined) this.groupByComponents(events, body.namespaces[distinct] ?? '', suffix, counter);
+      const suffix = this.sink.tagNames.suffixOf(tags);
+      this.groupByComponents(events, body.namespaces[distinct] ?? '', suffix, counter);
       if (columns.types === undefined && tags === undefined) continue;
       const type = body.typeOf(position);
       const typeAt = columns.types?.index?.[position] ?? 0;
       typeHashes[typeAt] ??= typeHashOf(type ?? '');
-      if (type !== undefined)
-        types[typeAt] = this.groupByType(types[typeAt], typeHashes[typeAt], suffix ?? '', counter);
+      if (type !== undefined) types[typeAt] = this.groupByType(types[typeAt], typeHashes[typeAt], suffix, counter);
       if (tags === undefined) continue;
       this.sink.noteTagged(typeHashes[typeAt], body.namespaceOf(position));
       this.groupByTags(tags, typeHashes[typeAt], counter, bytes);

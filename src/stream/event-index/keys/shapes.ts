@@ -31,7 +31,7 @@ export class Shapes implements PartShapes {
   private byType: Map<string, Shape[]> | undefined = new Map();
   private components = 0;
 
-  /** Combines the shapes of the memory tables that a run was built from. Release 0.3.0 wrote none. */
+  /** Combines the shapes of the memory tables that a run was built from. */
   static async read(cursor: KeyCursor, { after, tail }: Coverage): Promise<Shapes> {
     const shapes = new Shapes();
     let covered = after;

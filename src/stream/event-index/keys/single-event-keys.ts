@@ -35,11 +35,10 @@ export function addSingleEvent(record: LogRecord, sink: EventSink): boolean {
       if (tag === tags[0]) writeRowsPosting(sink.open(TAG_PREFIX, keyOf(tag), keyEnd), bounds, row, name);
       else sink.repeat(TAG_PREFIX, keyOf(tag), keyEnd);
   }
-  const suffix = sink.tagNames?.suffixOf(event.tags);
-  const listing = suffix === undefined ? [] : componentKeysOf(namespace, suffix);
+  const suffix = sink.tagNames.suffixOf(event.tags);
+  const listing = componentKeysOf(namespace, suffix);
   if (parentId) listing.push(counterKey(KEY_KINDS.parent, parentId.counter));
-  if (type !== undefined && suffix !== undefined) listing.push(typeKey(typeHash) + suffix);
-  else if (type !== undefined) writePosting(sink.open(typeKey(typeHash)), bounds, FORMS.log);
+  if (type !== undefined) listing.push(typeKey(typeHash) + suffix);
   const last = listing.pop();
   if (last !== undefined) writePosting(sink.open(last), bounds, FORMS.ids);
   for (const each of listing) sink.repeat(each);

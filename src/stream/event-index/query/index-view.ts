@@ -49,11 +49,6 @@ export class IndexView {
     return this.tree.tail;
   }
 
-  /** The last record whose keys list no tag names, or 0. */
-  get unconvertedThrough(): number {
-    return this.tree.parts.findLast(({ format }) => format === 2)?.tail.index ?? 0;
-  }
-
   /** Whether a record is indexed, and was still in the log when the query started. */
   covers(index: number): boolean {
     return index > this.begin.index && index <= this.tail.index;

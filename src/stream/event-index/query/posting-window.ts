@@ -153,7 +153,7 @@ export class PostingWindow {
   private addChoice(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): boolean | Promise<boolean> {
     if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) return true;
     const first = choice.sets[0];
-    if (first?.namespaces === undefined || part.format === 2) return this.addCheapest(part, cursor, choice, lead);
+    if (first?.namespaces === undefined) return this.addCheapest(part, cursor, choice, lead);
     if (choice.manyNamesAfter === part.after) return this.addManyNames(part, cursor, choice, first, lead);
     const { postings, bytes, firstView } = this;
     const { length } = postings;
@@ -189,12 +189,11 @@ export class PostingWindow {
     const { sets, components } = choice;
     const { keys } = this.limits;
     const shapes = sets[0]?.patterns && (await part.shapes());
-    const hasComponents = part.format > 2;
-    const isOnly = sets.length === 1 && !(hasComponents && components.isUsable);
+    const isOnly = sets.length === 1 && !components.isUsable;
     const { set, cost } = isOnly ? { set: sets[0], cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
     if (set === undefined) return true;
     const ids = set.isById ? cost : cost / COPIES_PER_ID;
-    const found = hasComponents && ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;
+    const found = ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;
     return await this.addSet(found === undefined ? set : setOf(found), cursor, keys, shapes);
   }
 

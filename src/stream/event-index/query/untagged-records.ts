@@ -63,7 +63,7 @@ export class UntaggedSearch {
     const { limit } = this.terms;
     const part = this.parts.find(({ tail }) => from <= tail.index);
     const span = { from, to: Math.min(to, part?.tail.index ?? to) };
-    const keys = part === undefined || part.format === 2 ? undefined : await this.lackingKeys(part.cursor(), span);
+    const keys = part && (await this.lackingKeys(part.cursor(), span));
     if (part === undefined || keys === undefined) return { indexes: undefined, through: span.to };
     const cursor = part.cursor();
     let indexes: number[] = [];

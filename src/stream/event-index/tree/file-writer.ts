@@ -1,6 +1,5 @@
 import { ByteSink } from '../../../base/index.js';
 import { areRelated, holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.js';
-import type { IndexFormat } from '../keys/posting.js';
 import { appendChecksum, type Block, BlockBuilder, blockSeed } from './block.js';
 import { copyOfKey, haveSameKey, keyAt, keyEnd } from './entries.js';
 import type { FileRange, IndexOutput, TreeLayout } from './folder.js';
@@ -14,7 +13,7 @@ const ROW_BYTES = 1024;
  * the size `row`. A small aggregate is therefore rarely split across leaves.
  */
 const LEAF_BYTES = { unrelated: 2048, key: 4096, row: 8192 };
-/** The sizes for compressed leaves of format 3, which take about as much space on disk. */
+/** The sizes for compressed leaves, which take about as much space on disk. */
 const COMPRESSED_LEAF_BYTES = { unrelated: 4096, key: 8192, row: 12_288 };
 const INNER_BYTES = 4096;
 /** The minimum number of rows in an inner block, which keeps the tree shallow if keys are long. */
@@ -28,10 +27,7 @@ const ID_LIST_WEIGHT = 8;
 const NO_KEY: Buffer = Buffer.alloc(2);
 
 export interface FileOptions {
-  readonly format: IndexFormat;
   readonly seed: number;
-  /** The position of the first block. */
-  readonly start: number;
   readonly compresses: boolean;
 }
 
@@ -48,14 +44,14 @@ interface Kind {
 export class FileWriter {
   /** The size that decides where a file ends. */
   weightedBytes = 0;
-  private plainBytes: number;
+  private plainBytes = 0;
   private readonly output: IndexOutput;
   private readonly options: FileOptions;
   private readonly leaf = new BlockBuilder();
   /** One builder per tree level, starting with the leaf. */
   private readonly levels = [this.leaf];
   private readonly unwritten = new ByteSink();
-  private writtenBytes: number;
+  private writtenBytes = 0;
   private hasUnlistedTags = false;
   private hasLinks = false;
   /** The kind of the last key. */
@@ -69,8 +65,6 @@ export class FileWriter {
   constructor(output: IndexOutput, options: FileOptions) {
     this.output = output;
     this.options = options;
-    this.writtenBytes = options.start;
-    this.plainBytes = options.start;
     this.kind = kindOf(0, options);
   }
 
@@ -229,7 +223,7 @@ export class FileWriter {
 function kindOf(byte: number, options: FileOptions): Kind {
   const key = String.fromCharCode(byte);
   // Idempotency keys are hashes, which gain little from compression. Every keyed append looks one up in each run.
-  const isWorthCompressing = options.format === 2 ? holdsCopies(key) : byte !== KEY_KINDS.idempotency;
+  const isWorthCompressing = byte !== KEY_KINDS.idempotency;
   // Only purges read back references.
   const compresses = byte === KEY_KINDS.backReference || (options.compresses && isWorthCompressing);
   return {
@@ -237,6 +231,6 @@ function kindOf(byte: number, options: FileOptions): Kind {
     weight: holdsCopies(key) || byte === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT,
     mayRepeatRecord: mayRepeatRecord(key),
     compresses,
-    leafBytes: options.format === 3 && compresses ? COMPRESSED_LEAF_BYTES : LEAF_BYTES,
+    leafBytes: compresses ? COMPRESSED_LEAF_BYTES : LEAF_BYTES,
   };
 }

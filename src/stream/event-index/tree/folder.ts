@@ -1,5 +1,5 @@
 import type { CounterRange } from '../../../machine/stream/index.js';
-import type { Coverage, IndexFormat } from '../keys/posting.js';
+import type { Coverage } from '../keys/posting.js';
 
 /** A file that is being written. */
 export interface IndexOutput {
@@ -36,7 +36,6 @@ export type IndexReader = Pick<IndexFolder, 'list' | 'read'>;
 
 /** The part of a log that a run covers. */
 export interface RunCoverage extends Coverage {
-  readonly format: IndexFormat;
   readonly incarnation: string;
   /** Whether some keys lack their tag names because a table had too many. Indexing again may yield other keys. */
   readonly omitsTagNames?: boolean | undefined;
@@ -78,9 +77,9 @@ export interface FileEntry extends TreeLayout, FileRange {
 /** Where and how to write postings. */
 export interface RunTarget {
   readonly coverage: RunCoverage;
-  /** The name of the file in format 2, and the prefix of the files' names in format 3. */
+  /** The prefix of the files' names. */
   readonly output: string;
-  /** In format 3, a file ends at this uncompressed size. */
+  /** A file ends at this uncompressed size. */
   readonly fileBytes: number;
   readonly compresses: boolean;
 }

@@ -1,7 +1,7 @@
 import type { Semaphore, TimeSlices } from '../../../async/index.js';
 import { LIMITS, present } from '../../../base/index.js';
 import type { LogTail } from '../../../wire/index.js';
-import type { IndexFormat, IndexPart } from '../keys/posting.js';
+import type { IndexPart } from '../keys/posting.js';
 import type { IndexBudget } from './budget.js';
 import { writeSliced } from './flush.js';
 import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
@@ -18,8 +18,6 @@ export interface TreeOptions {
   readonly folder: IndexFolder;
   readonly budget: IndexBudget;
   readonly incarnation: string;
-  /** Returns the newest format that the cluster is known to allow. */
-  readonly format: () => IndexFormat;
   /** Returns the log index of the last erasure whose data no longer appears in records that are read from the log. */
   readonly logPurgedThrough: () => number;
 }
@@ -74,9 +72,7 @@ export class IndexTree {
     this.store = store;
     this.runs = stored.filter(({ isStaged }) => !isStaged);
     this.staged = stored.filter(({ isStaged }) => isStaged);
-    // A stored run proves that its format is allowed, even if the cluster version is not known yet.
-    const format = stored.some((run) => run.format === 3) ? 3 : options.format();
-    this.active = new MemoryTable(this.runs.at(-1)?.tail ?? begin, options.logPurgedThrough(), format);
+    this.active = new MemoryTable(this.runs.at(-1)?.tail ?? begin, options.logPurgedThrough());
   }
 
   /** Opens the runs that cover the log from its start and the staged runs. Call {@link removeLeftovers} next. */
@@ -103,17 +99,12 @@ export class IndexTree {
     return new IndexTree(options, store, await store.load(choose), begin);
   }
 
-  /** The format of new parts. It never decreases. */
-  get format(): IndexFormat {
-    return this.active.format === 3 ? 3 : this.options.format();
-  }
-
   /** The names of all files in use. */
   get fileNames(): string[] {
     return [...this.store.used];
   }
 
-  /** Set if opening the tree found a corrupt manifest or header, and so dropped that run and those after it. */
+  /** Set if opening the tree found a corrupt manifest, and so dropped that run and those after it. */
   get corruption(): string | undefined {
     return this.store.corruption;
   }
@@ -145,7 +136,7 @@ export class IndexTree {
     this.frozen.shapes().write(this.frozen, this.frozen);
     // The tables of a build are all alike, and growing one would copy it several times.
     const like = isBuilding ? this.frozen : undefined;
-    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), this.format, like);
+    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), like);
   }
 
   /** Replaces the frozen table with a run. With `inThread`, the next table can be filled on another core meanwhile. */
@@ -185,10 +176,7 @@ export class IndexTree {
   /** The runs to merge next, if any. They are newer than all runs that await a merge, a purge or a rebuild. */
   planMerge(terms: MergeTerms): Run[] {
     const isTaken = (run: Run): boolean =>
-      this.locks.has(run) ||
-      run.format < this.format ||
-      run.corrupt.size > 0 ||
-      run.purgedThrough < (this.purging?.through ?? 0);
+      this.locks.has(run) || run.corrupt.size > 0 || run.purgedThrough < (this.purging?.through ?? 0);
     return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), terms);
   }
 
@@ -293,7 +281,7 @@ export class IndexTree {
         if (dropped.has(file)) continue;
         if (!rewritten.has(file)) files.push(file);
         else {
-          const output = run.format === 2 ? target.output : `${target.output}${at}-`;
+          const output = `${target.output}${at}-`;
           const job = { ...target, output, fileBytes: ONE_FILE, inputs: [[file.entry]], removedThrough, purge, share };
           files.push(...(await this.runJob(job, { signal }, bytes)));
         }
@@ -332,7 +320,7 @@ export class IndexTree {
     const coverage = coverageOf({
       ...table,
       incarnation: this.options.incarnation,
-      omitsTagNames: table.tagNames?.isFull,
+      omitsTagNames: table.tagNames.isFull,
     });
     const header = { ...coverage, isStaged, awaitsCompression: !compresses };
     const { writeInThread } = this.options.folder;

@@ -5,7 +5,6 @@ import { UNLISTED_TAGS } from '../keys/keys.js';
 import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
 import {
   type EventSink,
-  type IndexFormat,
   type IndexPart,
   type KeyCursor,
   type KeySummary,
@@ -43,8 +42,7 @@ function kindOf(firstByte: number): number {
  * it. Each kind of key is sorted on demand, so a load does not pay for the keys of other queries.
  */
 export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory {
-  readonly format: IndexFormat;
-  readonly tagNames: TagNames | undefined;
+  readonly tagNames = new TagNames();
   readonly after: number;
   readonly firstCounter: number;
   tail: LogTail;
@@ -67,11 +65,9 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   private postingBytes = this.bytes;
 
   /** Starts a table for the records after `tail`. It reserves a little more memory than the table `like` uses. */
-  constructor(tail: LogTail, purgedThrough: number, format: IndexFormat, like?: MemoryTable) {
+  constructor(tail: LogTail, purgedThrough: number, like?: MemoryTable) {
     this.entries = new ByteSink(like && Math.ceil(RESERVED_SHARE * like.entries.byteLength));
     this.postings = new ByteSink(like && Math.ceil(RESERVED_SHARE * like.postings.byteLength));
-    this.format = format;
-    this.tagNames = format === 2 ? undefined : new TagNames();
     this.after = tail.index;
     this.firstCounter = tail.nextCounter;
     this.tail = tail;
@@ -110,7 +106,6 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   }
 
   private *addingBackReferences(from: number): Work<void> {
-    if (this.format === 2) return;
     for (let at = from, end = this.postingCount; at < end; at += POSTINGS_AT_ONCE) {
       const until = Math.min(end, at + POSTINGS_AT_ONCE);
       this.visitAdded(at, (key, bytes, start) => addBackReference(readPosting(key, bytes, start), this), until);

@@ -45,7 +45,7 @@ export class PurgePlan {
     const retained = clipped(purge.counters, begin.nextCounter, run.tail.nextCounter - 1);
     const own = clipped(retained, run.firstCounter, run.tail.nextCounter - 1);
     const events = own.reduce((sum, [first, last]) => sum + last - first + 1, 0);
-    const isWhole = run.format === 2 || events > Math.max(SEARCHED_EVENTS_MIN, run.plainBytes / BYTES_PER_EVENT);
+    const isWhole = events > Math.max(SEARCHED_EVENTS_MIN, run.plainBytes / BYTES_PER_EVENT);
     if (isWhole || rangesBetween(purge.counters, 1, begin.nextCounter - 1).length > 0)
       plan.removedThrough = Math.min(begin.index, run.tail.index);
     for (const file of run.files) if (isWhole || file.entry.minIndex <= plan.removedThrough) plan.rewritten.add(file);

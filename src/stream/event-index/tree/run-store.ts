@@ -8,6 +8,8 @@ import { type BlockCache, RunFile } from './run-file.js';
 export type RunContent = (target: RunTarget) => Promise<readonly (FileEntry | RunFile)[]>;
 
 const TEMPORARY = '.tmp';
+/** The runs of format 2, which releases 0.3.0 and 0.4.0 wrote. */
+const OUTDATED = '.run';
 const REMOVALS_AT_ONCE = 4;
 
 /**
@@ -35,7 +37,11 @@ export class RunStore {
 
   /** Opens all intact runs, keeps those that `choose` returns, and deletes all but the {@link leftovers}. */
   async load(choose: (sorted: readonly Run[]) => Promise<Run[]>): Promise<Run[]> {
-    const names = await this.folder.list();
+    let names = await this.folder.list();
+    if (names.some((name) => name.endsWith(OUTDATED))) {
+      await this.removeOutdated(names);
+      names = [];
+    }
     const marks = names.filter((name) => name.endsWith('.purged'));
     const found: Run[] = [];
     const open = async (name: string): Promise<number> => found.push(await Run.open(this.folder, name, this.cache));
@@ -56,7 +62,7 @@ export class RunStore {
     const { folder } = this;
     if (!folder.hasSpaceFor(bytes)) throw new IndexFault('unavailable', 'the disk is nearly full');
     const name = runName(header);
-    const output = header.format === 2 ? name + TEMPORARY : `${++this.generation}-`;
+    const output = `${++this.generation}-`;
     this.unfinished.add(name).add(output);
     try {
       const run = await this.write(header, output, content);
@@ -98,13 +104,23 @@ export class RunStore {
       );
   }
 
+  /**
+   * Deletes a whole index that has runs of format 2, since its files hold copies of events that no purge could remove.
+   * Those runs go last, so that the next load resumes the deletion after a crash.
+   */
+  private async removeOutdated(names: readonly string[]): Promise<void> {
+    await this.removeUnused(names.filter((name) => !name.endsWith(OUTDATED)));
+    await this.folder.sync();
+    await this.removeUnused(names.filter((name) => name.endsWith(OUTDATED)));
+    await this.folder.sync();
+  }
+
   private async write(header: RunHeader, output: string, content: RunContent): Promise<Run> {
     const { folder, cache } = this;
     const temporary = runName(header) + TEMPORARY;
     const fileBytes = Math.min(LIMITS.indexFileBytes, 2 * folder.segmentBytes);
     const target = { coverage: coverageOf(header), output, fileBytes, compresses: header.awaitsCompression !== true };
     try {
-      if (header.format === 2) return new Run(target.coverage, filesOf(await content(target)));
       let files: RunFile[] = [];
       // The temporary manifest exists from the start, so the directory shows which run is being written.
       await folder.write(temporary, async (manifest) => {
@@ -143,5 +159,5 @@ function markOf(run: Run, name: string): number {
 /** The manifest comes first, so that it is deleted before the files that it lists. */
 function namesOf(run: Run): string[] {
   const marks = runName(run) === run.name ? [] : [markName(run, run.purgedThrough)];
-  return [run.name, ...marks, ...(run.format === 2 ? [] : run.files.map(({ name }) => name))];
+  return [run.name, ...marks, ...run.files.map(({ name }) => name)];
 }

@@ -4,7 +4,7 @@ import type { Block } from './block.js';
 import { FileWriter } from './file-writer.js';
 import type { FileEntry, IndexFolder, RunTarget } from './folder.js';
 import type { KeyedPostings } from './keyed-postings.js';
-import { encodeHeader, HEADER_BYTES, seedOf, soleEntry } from './run.js';
+import { seedOf } from './run.js';
 
 /** Receives the postings of a run, in order. */
 export interface RunWriter extends Pick<FileWriter, 'add' | 'addLeaf'> {
@@ -19,26 +19,9 @@ export async function writeRun(
   target: RunTarget,
   fill: (writer: RunWriter) => Promise<void>,
 ): Promise<FileEntry[]> {
-  const { coverage, compresses } = target;
-  if (coverage.format === 3) {
-    const writer = new SplitWriter(folder, target);
-    await fill(writer);
-    return await writer.finish();
-  }
-  const files: FileEntry[] = [];
-  await folder.write(target.output, async (output) => {
-    const file = new FileWriter(output, { format: 2, seed: seedOf(coverage), start: HEADER_BYTES, compresses });
-    await fill({
-      add: file.add.bind(file),
-      addLeaf: file.addLeaf.bind(file),
-      mustDrain: false,
-      drain: async () => undefined,
-    });
-    const { layout } = file.finish();
-    output.write(encodeHeader({ ...coverage, ...layout, format: 2 }), 0);
-    files.push(soleEntry(coverage, layout));
-  });
-  return files;
+  const writer = new SplitWriter(folder, target);
+  await fill(writer);
+  return await writer.finish();
 }
 
 interface OpenFile {
@@ -102,7 +85,7 @@ class SplitWriter implements RunWriter {
     const name = `${output}${this.files.length}.part`;
     const seed = crc32(name, seedOf(coverage));
     const write = (bytes: Uint8Array): void => this.content.append(bytes, 0, bytes.byteLength);
-    return { name, seed, writer: new FileWriter({ write }, { format: 3, seed, start: 0, compresses }) };
+    return { name, seed, writer: new FileWriter({ write }, { seed, compresses }) };
   }
 
   private finishFile(): void {

@@ -1,16 +1,16 @@
 import { asciiText, ByteSink } from '../../../base/index.js';
 import type { LogTail } from '../../../wire/index.js';
-import type { Coverage, IndexFormat, IndexPart, KeyCursor } from '../keys/posting.js';
+import type { Coverage, IndexPart, KeyCursor } from '../keys/posting.js';
 import { Shapes } from '../keys/shapes.js';
 import { appendChecksum, verified } from './block.js';
-import { type FileEntry, IndexFault, type RunCoverage, type TreeLayout } from './folder.js';
+import { type FileEntry, IndexFault, type RunCoverage } from './folder.js';
 import { RunCursor } from './run-cursor.js';
 import { type BlockCache, RunFile, type RunSource } from './run-file.js';
 import { SplitCursor } from './split-cursor.js';
 
 /*
- * The file that names a run starts with a header. In format 2, the run's only B-tree follows. In format 3, it is a
- * manifest: the header is followed by a JSON array with the `ENTRY_FIELDS` of each of the run's files, and a CRC-32.
+ * The file that names a run is its manifest: a header, a JSON array with the `ENTRY_FIELDS` of each of the run's files,
+ * and a CRC-32.
  */
 
 export interface RunHeader extends RunCoverage {
@@ -20,48 +20,46 @@ export interface RunHeader extends RunCoverage {
   readonly awaitsCompression?: boolean;
 }
 
-type StoredHeader =
-  // Release 0.3.0 may omit both flags.
-  | (RunHeader & Partial<TreeLayout> & Omit<TreeLayout, 'hasUnlistedTags' | 'hasLinks'> & { readonly format: 2 })
-  | (RunHeader & { readonly format: 3; readonly listBytes: number });
+interface StoredHeader extends RunHeader {
+  readonly format: number;
+  readonly listBytes: number;
+}
+
+const FORMAT = 3;
 
 /** The header is JSON, padded with spaces and followed by its CRC-32. */
-export const HEADER_BYTES = 512;
+const HEADER_BYTES = 512;
 
 const ENTRY_FIELDS = [
   ...['name', 'seed', 'height', 'rootOffset', 'bytes', 'plainBytes', 'hasUnlistedTags', 'hasLinks'],
   ...['firstKey', 'firstIndex', 'lastKey', 'lastIndex', 'lastKeyEvents', 'minIndex', 'maxIndex'],
 ] as readonly (keyof FileEntry)[];
 
-/** Release 0.2.0 deletes these files and builds its own index, just as this release deletes its `.keys` files. */
-export function runName({ format, after, tail, purgedThrough, isStaged }: RunHeader): string {
-  return `${after}-${tail.index}-${purgedThrough}.${format === 2 ? 'run' : isStaged ? 'staged' : 'manifest'}`;
+export function runName({ after, tail, purgedThrough, isStaged }: RunHeader): string {
+  return `${after}-${tail.index}-${purgedThrough}.${isStaged ? 'staged' : 'manifest'}`;
 }
 
 export function isRunName(name: string): boolean {
-  return /\.(run|manifest|staged)$/.test(name);
+  return /\.(manifest|staged)$/.test(name);
 }
 
 /** Orders runs by their start. Among those with the same start, the one that has replaced the others comes first. */
 export function compareRuns(left: RunCoverage, right: RunCoverage): number {
   const byRange = left.after - right.after || right.tail.index - left.tail.index;
-  return byRange || right.format - left.format || right.purgedThrough - left.purgedThrough;
+  return byRange || right.purgedThrough - left.purgedThrough;
 }
 
 /** Copies only these fields, so that the result can be stored or sent to a thread. */
 export function coverageOf(run: RunCoverage): RunCoverage {
-  const { format, incarnation, after, tail, firstCounter, purgedThrough, omitsTagNames } = run;
-  return { format, incarnation, after, tail, firstCounter, purgedThrough, ...(omitsTagNames && { omitsTagNames }) };
-}
-
-export function encodeHeader(header: StoredHeader): Uint8Array {
-  return withChecksum(JSON.stringify(header).padEnd(HEADER_BYTES - 4), 0);
+  const { incarnation, after, tail, firstCounter, purgedThrough, omitsTagNames } = run;
+  return { incarnation, after, tail, firstCounter, purgedThrough, ...(omitsTagNames && { omitsTagNames }) };
 }
 
 export function encodeManifest(header: RunHeader, files: readonly FileEntry[]): Uint8Array {
   const rows = files.map((file) => ENTRY_FIELDS.map((field) => file[field]));
   const list = withChecksum(JSON.stringify(rows), seedOf(header));
-  return Buffer.concat([encodeHeader({ ...header, format: 3, listBytes: list.byteLength }), list]);
+  const stored: StoredHeader = { format: FORMAT, ...header, listBytes: list.byteLength };
+  return Buffer.concat([withChecksum(JSON.stringify(stored).padEnd(HEADER_BYTES - 4), 0), list]);
 }
 
 function decodeEntry(row: readonly unknown[]): FileEntry {
@@ -80,17 +78,9 @@ export function seedOf({ after, tail, purgedThrough }: Coverage): number {
   return (tail.checksum ^ Math.imul(after, 0x9e3779b1) ^ Math.imul(purgedThrough, 0x85ebca6b)) >>> 0;
 }
 
-/** Describes the file of a run of format 2, which may hold any key. */
-export function soleEntry(coverage: RunCoverage, layout: TreeLayout): FileEntry {
-  const keys = { firstKey: '', firstIndex: 0, lastKey: '\xff', lastIndex: 0, lastKeyEvents: 0 };
-  const span = { minIndex: layout.hasLinks ? 1 : coverage.after + 1, maxIndex: coverage.tail.index };
-  return { name: runName(coverage), seed: seedOf(coverage), ...layout, ...keys, ...span };
-}
-
 /** The sorted postings of a range of the log. A purge or a repair creates a new run, which shares unchanged files. */
 export class Run implements IndexPart, RunHeader {
   readonly name: string;
-  readonly format: IndexFormat;
   readonly incarnation: string;
   readonly after: number;
   readonly tail: LogTail;
@@ -114,7 +104,6 @@ export class Run implements IndexPart, RunHeader {
 
   constructor(header: RunHeader, files: readonly RunFile[]) {
     this.name = runName(header);
-    this.format = header.format;
     this.incarnation = header.incarnation;
     this.after = header.after;
     this.tail = header.tail;
@@ -134,13 +123,8 @@ export class Run implements IndexPart, RunHeader {
   static async open(folder: RunSource, name: string, cache?: BlockCache): Promise<Run> {
     const header = JSON.parse(asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name))) as StoredHeader;
     const { format } = header;
-    if (format !== 2 && format !== 3) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
+    if (format !== FORMAT) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
     if (name !== runName(header)) throw new IndexFault('corrupt', `${name} has the content of ${runName(header)}`);
-    if (header.format === 2) {
-      const { height, rootOffset, bytes, plainBytes, hasUnlistedTags = true, hasLinks = false } = header;
-      const entry = soleEntry(header, { height, rootOffset, bytes, plainBytes, hasUnlistedTags, hasLinks });
-      return new Run(header, [new RunFile(folder, entry, cache)]);
-    }
     const list = verified(await folder.read(name, HEADER_BYTES, header.listBytes), seedOf(header), name);
     const rows = JSON.parse(list.toString('latin1')) as unknown[][];
     const files = rows.map((row) => new RunFile(folder, decodeEntry(row), cache));

@@ -1,10 +1,10 @@
-/** A `build` indexes the records after the last run. The others replace corrupt files, or runs of format 2. */
-export type BuildKind = 'build' | 'repair' | 'conversion';
+/** A `build` indexes the records after the last run. A `repair` replaces corrupt files. */
+export type BuildKind = 'build' | 'repair';
 
 /** A rate that was measured over less time than this would mostly reflect the start of the build. */
 const MEASURED_MS_MIN = 500;
 
-/** Measures one build, repair or conversion. */
+/** Measures one build or repair. */
 export class BuildProgress {
   readonly startedMs: number;
   reportedMs = Number.NEGATIVE_INFINITY;
@@ -19,7 +19,7 @@ export class BuildProgress {
 
   /** New writes add to the remainder of a `build`, so its indexed events must be counted separately. */
   update(remainingEvents: number): void {
-    if (this.kind !== 'build') this.indexedEvents += Math.max(0, this.remainingEvents - remainingEvents);
+    if (this.kind === 'repair') this.indexedEvents += Math.max(0, this.remainingEvents - remainingEvents);
     this.remainingEvents = remainingEvents;
   }
 
@@ -37,7 +37,7 @@ export class BuildProgress {
     const done = `${percent}% done, ${remainingEvents} events`;
     if (failure !== undefined) return `${done} left, paused: ${failure}`;
     // The count stays at 1 during the last merge, whose duration the rate of indexing does not predict.
-    if (remainingEvents === 1 && this.kind !== 'build') return '99% done, writing the final files';
+    if (remainingEvents === 1 && this.kind === 'repair') return '99% done, writing the final files';
     const leftMs = this.leftMs(nowMs);
     if (leftMs === undefined) return `${done} left`;
     const time = leftMs > 120_000 ? `${Math.ceil(leftMs / 60_000)} min` : `${Math.ceil(leftMs / 1000)} s`;

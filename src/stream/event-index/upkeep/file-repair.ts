@@ -42,14 +42,14 @@ export class FileRepair {
     this.source = source;
     this.previous = run.files[run.files.indexOf(file) - 1]?.entry;
     this.next = run.files[run.files.indexOf(file) + 1]?.entry;
-    this.kept = new MemoryTable(run.tail, run.purgedThrough, run.format);
+    this.kept = new MemoryTable(run.tail, run.purgedThrough);
   }
 
   /** Returns undefined if the postings would contradict the other files. The whole run must then be rebuilt. */
   async collect(): Promise<MemoryTable | undefined> {
     const { run, source, span } = this;
     while (this.isConsistent && this.indexedThrough < span.to) {
-      const table = new MemoryTable(await tailAt(source.log, this.indexedThrough), run.purgedThrough, run.format);
+      const table = new MemoryTable(await tailAt(source.log, this.indexedThrough), run.purgedThrough);
       let taken = 0;
       await fillTable(table, span.to, source, (record) => {
         const others = this.take(table, taken, mayHaveChanged(record));
@@ -57,7 +57,7 @@ export class FileRepair {
         this.indexedThrough = record.index;
         return others.length === 0 ? undefined : this.compare(others);
       });
-      this.isConsistent &&= table.tagNames?.isFull !== true;
+      this.isConsistent &&= !table.tagNames.isFull;
       if (table.tail.index > table.after) table.shapes().write(table, table);
       this.take(table, taken, false);
       this.indexedThrough = table.tail.index;

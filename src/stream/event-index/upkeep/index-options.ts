@@ -2,7 +2,6 @@ import type { ActorId, LogIndex } from '../../../base/index.js';
 import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
 import type { LogRecord } from '../../../wire/index.js';
-import type { IndexFormat } from '../keys/posting.js';
 import type { CountedLog } from '../links/events-at.js';
 import type { IndexBudget } from '../tree/budget.js';
 import type { IndexFolder } from '../tree/folder.js';
@@ -34,7 +33,7 @@ export interface IndexedLog extends CountedLog {
 }
 
 export interface IndexObserver {
-  /** Called periodically during a build, a repair or a conversion, and with 0 at its end. */
+  /** Called periodically during a build or a repair, and with 0 at its end. */
   progress(kind: BuildKind, remainingEvents: number, progress?: string): void;
   /** Called when the index is corrupt and will be rebuilt. */
   discarded(reason: string): void;
@@ -56,6 +55,4 @@ export interface EventIndexOptions {
    * purge are deleted. Default: 0.
    */
   readonly purgedThrough?: () => number;
-  /** Returns the newest format that the cluster is known to allow. */
-  readonly format: () => IndexFormat;
 }

@@ -99,11 +99,9 @@ export class IndexStatus {
     return hasEnded;
   }
 
-  /** Starts, reports or ends a repair and a conversion. Closing the index abandons both. */
-  trackRebuilds(): void {
-    const { rebuilder } = this;
-    this.track('repair', rebuilder?.unrepairedEvents ?? 0);
-    this.track('conversion', rebuilder?.unconvertedEvents ?? 0);
+  /** Starts, reports or ends a repair. Closing the index abandons it. */
+  trackRepair(): void {
+    this.track('repair', this.rebuilder?.unrepairedEvents ?? 0);
   }
 
   private track(kind: BuildKind, remainingEvents: number): void {
@@ -115,7 +113,7 @@ export class IndexStatus {
     build.update(remainingEvents);
     if (remainingEvents > 0) builds.set(kind, build);
     else builds.delete(kind);
-    if (known !== builds.get(kind)) this.log.avoidLeading(builds.has('build') || builds.has('repair'));
+    if (known !== builds.get(kind)) this.log.avoidLeading(builds.size > 0);
     const isDue = remainingEvents > 0 ? clock.nowMs() - build.reportedMs >= REPORT_MS : this.tree !== undefined;
     if (!isDue) return;
     build.reportedMs = clock.nowMs();

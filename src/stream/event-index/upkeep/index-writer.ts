@@ -4,7 +4,6 @@ import { type Ancestry, StreamMachine } from '../../../machine/stream/index.js';
 import { type GroupLog, systemClock } from '../../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail } from '../../../wire/index.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
-import type { IndexFormat } from '../keys/posting.js';
 import { IndexBudget, tableBytesOf } from '../tree/budget.js';
 import { IndexFault, type IndexFolder } from '../tree/folder.js';
 import { IndexTree } from '../tree/index-tree.js';
@@ -31,7 +30,6 @@ export interface UnservedLog extends Pick<GroupLog, 'read' | 'indexOfCounter' | 
 export class IndexWriter {
   private readonly log: UnservedLog;
   private readonly begin: LogTail;
-  private readonly format: IndexFormat;
   private readonly budget = new IndexBudget(systemClock);
   private readonly closing = new AbortController();
   private tree: IndexTree | undefined;
@@ -40,10 +38,9 @@ export class IndexWriter {
   private merging: Promise<void> | undefined;
   private failure: unknown;
 
-  constructor(log: UnservedLog, begin: LogTail, format: IndexFormat) {
+  constructor(log: UnservedLog, begin: LogTail) {
     this.log = log;
     this.begin = begin;
-    this.format = format;
   }
 
   /** Adds the next records. `stored` resolves once the log has them, because a link record reads its events there. */
@@ -122,7 +119,7 @@ export class IndexWriter {
   }
 
   private load(): Promise<IndexTree> {
-    const { log, budget, begin, format } = this;
+    const { log, budget, begin } = this;
     const { incarnation, tail: last, state } = log.recovered;
     const purgedThrough = log.purge?.through ?? 0;
     const contains = async (tail: LogTail): Promise<boolean> =>
@@ -133,7 +130,7 @@ export class IndexWriter {
       return ancestry.descendsFrom(other);
     };
     return IndexTree.load(
-      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough, format: () => format },
+      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough },
       { begin, contains, descendsFrom, purgedThrough },
     );
   }

@@ -45,8 +45,6 @@ export class Indexer implements BudgetUser {
   private usedMs = 0;
   /** The last record that the stored runs should cover. Any lag after it is due to recent writes, not to lost files. */
   private expectedThrough: number;
-  /** Whether the index is closed, and has runs to convert once the cluster allows it. */
-  private awaitsFormat = false;
 
   constructor(options: EventIndexOptions) {
     const { log, stored } = options;
@@ -81,7 +79,7 @@ export class Indexer implements BudgetUser {
     return (awaitsMerges || isOutrun || debtBytes > LIMITS.indexDebtBytes) && !status.indexing.isActive;
   }
 
-  /** Keeps the index open, slows a conversion down, and postpones compression. */
+  /** Keeps the index open, and postpones compression. */
   markUsed(): void {
     this.usedMs = this.options.clock.nowMs();
     this.compactor.unusedTicks = 0;
@@ -155,12 +153,11 @@ export class Indexer implements BudgetUser {
   }
 
   tick(): void {
-    if (this.awaitsFormat && this.options.format() === 2) return;
     if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.tasks.abortMerges();
     this.compactor.tick();
     this.startDueTasks();
     this.trackBuild();
-    this.trackRebuilds();
+    this.trackRepair();
     const { tree, status } = this;
     if (tree === undefined || this.tasks.size > 0 || status.indexing.isActive || this.isBehind) return;
     if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs || status.builds.size > 0) return;
@@ -171,9 +168,7 @@ export class Indexer implements BudgetUser {
     this.debtBytes = tree.active.logBytes;
     this.expectedThrough = tree.active.after;
     this.close();
-    this.awaitsFormat = tree.format === 2 && tree.runs.length > 0;
-    if (this.awaitsFormat) this.options.budget.use(this, 0);
-    else this.options.budget.leave(this);
+    this.options.budget.leave(this);
   }
 
   stop(): void {
@@ -221,14 +216,6 @@ export class Indexer implements BudgetUser {
     return tableBytesOf(this.options.stored.indexFolder);
   }
 
-  /** Replaces a table that was started before the cluster allowed format 3. A small one is cheapest to index again. */
-  private upgradeTable(): void {
-    const { tree } = this;
-    if (tree === undefined || tree.active.format === tree.format) return;
-    if (tree.active.logBytes >= this.smallBytes) this.isFlushDue = true;
-    else if (this.tasks.size === 0) this.close();
-  }
-
   /**
    * Whether the log is small and the oldest run mostly holds expired events, as happens after retention has rewritten
    * the log. Reindexing is then the cheapest way to free the space.
@@ -247,7 +234,6 @@ export class Indexer implements BudgetUser {
 
   /** Starts the tasks that are due. */
   startDueTasks(): void {
-    this.upgradeTable();
     const { tree, tasks, log } = this;
     const { budget } = this.options;
     if (this.status.indexing.isActive || tasks.has('discard')) return;
@@ -263,10 +249,8 @@ export class Indexer implements BudgetUser {
     if (tree?.frozen !== undefined) void this.tasks.start('flush', () => budget.flushes.run(() => this.flush(tree)));
     if (tree !== undefined) this.compactor.startIfDue(tree);
     if (this.isBehind && this.canUpdate) void this.update();
-    const { rebuilder, rebuilding, builds } = this.status;
-    // A conversion waits for a build, because requests wait for that too.
-    if (rebuilder?.isDue === true && !rebuilding.isActive && (rebuilder.isRepairing || !builds.has('build')))
-      void tasks.start('rebuild', () => this.rebuild(rebuilder));
+    const { rebuilder, rebuilding } = this.status;
+    if (rebuilder?.isDue === true && !rebuilding.isActive) void tasks.start('rebuild', () => this.rebuild(rebuilder));
   }
 
   private async rebuild(rebuilder: Rebuilder): Promise<void> {
@@ -285,7 +269,7 @@ export class Indexer implements BudgetUser {
     if (this.status.isStopped) return;
     if (task === 'update' || task === 'flush') this.trackBuild();
     if (task === 'flush' || task === 'purge' || task === 'rebuild') this.compactor.isDue = true;
-    if (task === 'rebuild') this.status.trackRebuilds();
+    if (task === 'rebuild') this.status.trackRepair();
     this.options.budget.use(this, this.tree?.tableBytes ?? 0);
     this.options.budget.relieve();
     this.waits.check();
@@ -342,8 +326,7 @@ export class Indexer implements BudgetUser {
   }
 
   private async open(): Promise<void> {
-    const { log, stored, budget, clock } = this.options;
-    this.awaitsFormat = false;
+    const { log, stored, budget } = this.options;
     // After a restart, a run may cover records that this node does not yet know to be committed.
     const contains = async (tail: LogTail): Promise<boolean> =>
       isSamePosition(tail, (await stored.read(tail.index, tail.index, 1))[0]);
@@ -356,15 +339,14 @@ export class Indexer implements BudgetUser {
     };
     const descendsFrom = (other: string): boolean => log.state.machine.ancestry.descendsFrom(other);
     const tree = await IndexTree.load(
-      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough, format: this.options.format },
+      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough },
       { begin, contains, descendsFrom, purgedThrough: purgedThrough() },
     );
     if (this.status.isStopped) return;
     this.status.tree = tree;
     if (tree.corruption !== undefined) this.options.observer?.discarded(tree.corruption);
-    const isBusy = (): boolean => clock.nowMs() - this.usedMs < LIMITS.indexTickMs;
     const shared = { folder: stored.indexFolder, budget, logPurgedThrough };
-    this.status.rebuilder = new Rebuilder(tree, { ...shared, log, clock, tableBytes: this.tableBytes, isBusy });
+    this.status.rebuilder = new Rebuilder(tree, { ...shared, log, tableBytes: this.tableBytes });
     this.compactor.isDue = true;
     if (!this.isBehind) this.debtBytes = 0;
     this.status.indexing.failure = undefined;
@@ -436,9 +418,9 @@ export class Indexer implements BudgetUser {
       observer?.fileCorrupt(fault.message);
       rebuilding.afterCorruption(fault, !wasRepairing);
     }
-    // Queries wait for the repair, so it must not wait for a conversion or a large merge.
-    if (!wasRepairing) for (const task of ['rebuild', 'consolidate'] as const) this.tasks.abortMerge(task);
-    this.trackRebuilds();
+    // Queries wait for the repair, so it must not wait for a large merge.
+    if (!wasRepairing) this.tasks.abortMerge('consolidate');
+    this.trackRepair();
     this.startDueTasks();
   }
 
@@ -462,12 +444,12 @@ export class Indexer implements BudgetUser {
     this.tree?.close();
     this.status.tree = undefined;
     this.status.rebuilder = undefined;
-    this.trackRebuilds();
+    this.trackRepair();
     this.isFlushDue = false;
   }
 
-  private trackRebuilds(): void {
-    this.status.trackRebuilds();
+  private trackRepair(): void {
+    this.status.trackRepair();
     this.waits.check();
   }
 

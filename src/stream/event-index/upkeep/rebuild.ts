@@ -1,6 +1,5 @@
-import type { Semaphore, TimeSlices } from '../../../async/index.js';
-import { LIMITS } from '../../../base/index.js';
-import type { Clock, CurrentRedaction } from '../../../raft-group/index.js';
+import type { Semaphore } from '../../../async/index.js';
+import type { CurrentRedaction } from '../../../raft-group/index.js';
 import type { CountedLog } from '../links/events-at.js';
 import { IndexFault } from '../tree/folder.js';
 import type { IndexTree, Rewrite, TreeOptions } from '../tree/index-tree.js';
@@ -16,14 +15,11 @@ export interface RebuildOptions extends Pick<TreeOptions, 'folder' | 'budget' | 
     readonly redaction: () => CurrentRedaction;
     readonly state: { readonly appliedIndex: number };
   };
-  readonly clock: Clock;
   readonly tableBytes: number;
-  /** Whether the stream is serving requests. */
-  readonly isBusy: () => boolean;
 }
 
 /**
- * Replaces corrupt files and runs of format 2 with new ones from the log, while the old ones keep serving.
+ * Replaces corrupt files with new ones from the log, while the old ones keep serving.
  *
  * A whole run is rebuilt as a sequence of staged runs, which survive a restart. Once they cover it, they are merged and
  * take its place. Each step derives its work from the tree, so purges and retention may happen between any two.
@@ -59,20 +55,25 @@ export class Rebuilder {
 
   /** The approximate number of events to index until no file is corrupt. At least 1 while any is. */
   get unrepairedEvents(): number {
-    return this.remainingIn(this.tree.runs.filter(isCorrupt));
-  }
-
-  /** The same for the conversion of all runs. */
-  get unconvertedEvents(): number {
-    return this.remainingIn(this.tree.runs.filter(({ format }) => format < this.tree.format));
+    const { repair, table, target } = this;
+    const { begin } = this.options.log;
+    let events = 0;
+    for (const run of this.tree.runs.filter(isCorrupt)) {
+      const start = Math.max(run.after, begin.index);
+      const indexed = ((run === target ? table : undefined) ?? this.stagedFor(run).at(-1))?.tail.index ?? start;
+      const records = run === target && repair ? repair.span.to - repair.indexedThrough : run.tail.index - indexed;
+      const all = run.tail.nextCounter - Math.max(run.firstCounter, begin.nextCounter);
+      events += Math.max(1, Math.round((all * records) / Math.max(1, run.tail.index - start)));
+    }
+    return events;
   }
 
   /** Schedules the rebuild of a file. Returns undefined if only a rebuild of the whole index can replace it. */
   noteCorrupt(name: string | undefined): 'new' | 'known' | undefined {
-    const { runs, staged, format } = this.tree;
-    for (const run of format === 2 ? [] : [...runs, ...staged]) {
+    const { runs, staged } = this.tree;
+    for (const run of [...runs, ...staged]) {
       const { files, corrupt } = run;
-      if (run.format === 3 && run.name === name) {
+      if (run.name === name) {
         this.lostManifests.add(run);
         return 'new';
       }
@@ -89,16 +90,16 @@ export class Rebuilder {
     const { tree, target, runWithLostManifest: lost } = this;
     if (lost !== undefined) return await (tree.lockOf([lost]) ?? tree.rewriteManifest(lost));
     const { log, tableBytes } = this.options;
-    const useful = tree.runs.flatMap((run) => (isCorrupt(run) || run.format < tree.format ? this.stagedFor(run) : []));
+    const useful = tree.runs.filter(isCorrupt).flatMap((run) => this.stagedFor(run));
     const useless = tree.staged.filter((run) => !useful.includes(run));
     if (target === undefined || useless.length > 0) return await (tree.lockOf(useless) ?? tree.unstage(useless));
     if (target.tail.index <= log.begin.index) return await (tree.lockOf(tree.runs) ?? tree.expire(log.begin.index));
     const staged = this.stagedFor(target);
     const [file, ...others] = target.corrupt;
-    const isSeparable = file !== undefined && others.length === 0 && target.format === 3 && !this.inseparable.has(file);
+    const isSeparable = file !== undefined && others.length === 0 && !this.inseparable.has(file);
     this.requireSpace(isSeparable ? tableBytes : bytesToRebuild(target, staged));
     if (isSeparable) return await (tree.lockOf([target]) ?? this.repairFile(target, file, rewrite));
-    const merging = { ...rewrite, isAwaited: isCorrupt(target) };
+    const merging = { ...rewrite, isAwaited: true };
     if (staged.at(-1)?.tail.index === target.tail.index)
       return await (tree.lockOf([target, ...staged]) ?? tree.merge(staged, merging, target));
     const inputs = runsToMerge(staged, { removedThrough: 0, isQuiet: false, isBuilding: true, isAllowed: () => true });
@@ -109,9 +110,8 @@ export class Rebuilder {
   /** A rebuild that could not finish must not take the space that appends need. */
   private requireSpace(bytes: number): void {
     if (this.options.folder.hasSpaceFor(bytes)) return;
-    const work = this.isRepairing ? 'repair' : 'conversion';
     const space = `${Math.ceil(bytes / 2 ** 20)} MiB of free disk space`;
-    throw new IndexFault('unavailable', `the index ${work} needs at least ${space} above --min-free-space`);
+    throw new IndexFault('unavailable', `the index repair needs at least ${space} above --min-free-space`);
   }
 
   private get runWithLostManifest(): Run | undefined {
@@ -119,10 +119,8 @@ export class Rebuilder {
     return this.tree.runs.find(isLost) ?? this.tree.staged.find(isLost);
   }
 
-  /** Conversion starts with the newest run, because merges skip all runs before an unconverted one. */
   private get target(): Run | undefined {
-    const { runs, format } = this.tree;
-    return runs.find(isCorrupt) ?? runs.findLast((run) => run.format < format);
+    return this.tree.runs.find(isCorrupt);
   }
 
   private get queue(): Semaphore {
@@ -141,24 +139,10 @@ export class Rebuilder {
     return chain;
   }
 
-  private remainingIn(runs: readonly Run[]): number {
-    const { repair, table, target } = this;
-    const { begin } = this.options.log;
-    let events = 0;
-    for (const run of runs) {
-      const start = Math.max(run.after, begin.index);
-      const indexed = ((run === target ? table : undefined) ?? this.stagedFor(run).at(-1))?.tail.index ?? start;
-      const records = run === target && repair ? repair.span.to - repair.indexedThrough : run.tail.index - indexed;
-      const all = run.tail.nextCounter - Math.max(run.firstCounter, begin.nextCounter);
-      events += Math.max(1, Math.round((all * records) / Math.max(1, run.tail.index - start)));
-    }
-    return events;
-  }
-
   private async stageNext(target: Run, after: number, { signal }: Rewrite): Promise<void> {
-    const { log, budget, clock, tableBytes, isBusy, logPurgedThrough } = this.options;
-    const slices = isCorrupt(target) ? budget.slices : new ConversionSlices(clock, isBusy);
-    const table = new MemoryTable(await tailAt(log, after), logPurgedThrough(), 3);
+    const { log, budget, tableBytes, logPurgedThrough } = this.options;
+    const { slices } = budget;
+    const table = new MemoryTable(await tailAt(log, after), logPurgedThrough());
     this.table = table;
     try {
       await fillTable(table, target.tail.index, { log, slices, signal, tableBytes });
@@ -207,31 +191,4 @@ function isCorrupt({ corrupt }: Run): boolean {
 /** The space for the final merge, and before the start also for its inputs. */
 function bytesToRebuild({ bytes, plainBytes }: Run, staged: readonly Run[]): number {
   return staged.length === 0 ? plainBytes + bytes : Math.max(plainBytes, plainBytesOf(staged));
-}
-
-const SLICE_MS = 2;
-
-/** A request needs several turns of the event loop, so a conversion works in short slices and pauses between them. */
-class ConversionSlices implements TimeSlices {
-  private readonly clock: Clock;
-  private readonly isBusy: () => boolean;
-  private resumedMs: number;
-
-  constructor(clock: Clock, isBusy: () => boolean) {
-    this.clock = clock;
-    this.isBusy = isBusy;
-    this.resumedMs = clock.nowMs();
-  }
-
-  get isDue(): boolean {
-    return this.clock.nowMs() - this.resumedMs >= SLICE_MS;
-  }
-
-  async next(): Promise<void> {
-    const pauseMs = SLICE_MS * (1 / LIMITS.indexConversionShare - 1);
-    await new Promise<void>((resolve) =>
-      this.isBusy() ? this.clock.after(pauseMs, resolve) : this.clock.soon(resolve),
-    );
-    this.resumedMs = this.clock.nowMs();
-  }
 }
