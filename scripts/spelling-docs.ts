@@ -31,8 +31,7 @@ export function spellingSections(commands: readonly Command[]): string[] {
   }
   return [
     '## Hidden spellings',
-    'These verbs and flags keep working, but `--help` and shell completion do not show them. In `consume` and ' +
-      '`export`, `--start ID` skips that id, as `--start-after` does.',
+    'These verbs and flags keep working, but `--help` and shell completion do not show them.',
     table(['Spelling', 'Alias of', 'Commands'], [...rows.values()]),
   ];
 }

@@ -9,7 +9,7 @@ import { warnIfExisting } from './group-start.js';
 /** Range options that are rejected with a consumer group, because it tracks its own position. */
 const RANGE_OPTIONS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
 /** The options that can set a new consumer group's start position. */
-export const STARTS = ['start', 'start-after', 'since', 'from-now'];
+export const STARTS = ['start-after', 'since', 'from-now'];
 
 /** The options of `flotilla consume --group`. */
 export interface GroupConsumeJob

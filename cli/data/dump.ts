@@ -86,7 +86,7 @@ async function dumpOverNetwork(settings: Settings, through: DumpEnd | undefined)
 }
 
 async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd | undefined): Promise<void> {
-  const { requireReached, requireSameActor } = await import('../../src/offline/index.js');
+  const { requireReached, requireSameActor } = await import('../../src/offline/inspect/index.js');
   const output = new Output();
   const stop = new AbortController();
   let first = 0;

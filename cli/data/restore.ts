@@ -1,7 +1,6 @@
 import { type Command, Option } from 'commander';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { checkStreamName, DEFAULT_STREAM, parseEventId } from '../../src/event/index.js';
-import { parseAddress } from '../../src/node/config/index.js';
 import { isObjectUrl } from '../../src/objects/index.js';
 import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
@@ -54,7 +53,6 @@ export function restoreCommand(): Command {
     .option(...HISTORY_OPTION)
     .option('--replace', "take the original cluster's place in a continuous backup, instead of forking it")
     .option('--skip-erasure <id>', 'undo one erasure that a continuous backup has not purged yet (ID or STREAM:ID)')
-    .addOption(new Option('--advertise <address>').hideHelp())
     .option('--dry-run', 'show what would be readable, without restoring it')
     .option('--verify-only', 'verify the backup without restoring it')
     .option('--json', 'print a JSON object');
@@ -87,7 +85,7 @@ function checkCombination(backup: string, into: string | undefined, settings: Se
   if (into === undefined) forbid('replicas', 'requires --into');
   else
     forbid(
-      'data-dir actor-id advertise verify-only replace',
+      'data-dir actor-id verify-only replace',
       'cannot be combined with --into, which restores into a running cluster',
     );
   if (!isObjectUrl(backup))
@@ -131,7 +129,7 @@ function reading<Result>(
   );
 }
 
-/** Up to release 0.3.0, --dry-run meant --verify-only, so it keeps that output and exit code. */
+/** A dry run also verifies the backup, so it has the output and exit code of --verify-only. */
 async function preview(selection: RestoreSelection, stream: string | undefined, settings: Settings): Promise<void> {
   const { backupDirectory: location, point } = selection;
   // A dry run accepts the command line of the real one without warnings.
@@ -188,11 +186,10 @@ async function restoreStream(selection: RestoreSelection, stream: string, settin
 async function restore(selection: RestoreSelection, settings: Settings): Promise<void> {
   const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to create');
   const dataDir = dataDirOf(settings);
-  const address = settings.checkedText('advertise', parseAddress);
   const replace = settings.flag('replace');
   const { restoreFrom } = await import('../../src/offline/index.js');
   const restored = await reading('restoring', (onProgress) =>
-    restoreFrom({ ...selection, dataDir, actor, address, replace, onProgress }),
+    restoreFrom({ ...selection, dataDir, actor, replace, onProgress }),
   );
   const { directory, clusterId, streams, cluster, history, nextSteps } = restored;
   printWarnings(restored, streams);

@@ -1,10 +1,9 @@
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
 import { FlotillaError } from '../../src/base/index.js';
 import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.js';
-import { parseGroupStart } from '../consumers/group-start.js';
 import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn } from '../io/output.js';
@@ -37,7 +36,6 @@ event. An existing one keeps its position and filter, and a different filter is 
 export function addReadOptions(command: Command): Command {
   return addFilterOptions(command)
     .option('--channel <name>', 'use a saved filter instead of the filter options')
-    .addOption(new Option('--start <where>').hideHelp())
     .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
     .option('--start-at <id>', 'start at this id, inclusive')
     .option('--end-before <id>', 'end before this id')
@@ -110,21 +108,10 @@ export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = f
     last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
     latest: settings.flag('latest'),
     ...mode,
-    ...startOf(settings, mode),
   };
   rejectConflictingOptions(settings, job);
   if (job.channel !== undefined) rejectFilterOptions(settings);
   return job;
-}
-
-function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<ConsumeJob> {
-  const start = settings.parsed('start', parseGroupStart);
-  if (start === undefined) return {};
-  if (fromNow || ['start-after', 'start-at', 'since'].some((name) => settings.isGiven(name)))
-    settings.reject('start', 'specify only one start position');
-  if (start === 'end' && !tail) settings.reject('start', 'the end is a start position only for consume --tail');
-  if (typeof start === 'string') return { fromNow: start === 'end' };
-  return 'after' in start ? { startAfter: start.after } : start;
 }
 
 /** Reports conflicting options as a usage error. The node would reject them too. */

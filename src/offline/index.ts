@@ -12,18 +12,7 @@ export {
   type StreamBackup,
 } from './backup/backup-all.js';
 export { type BackupErasureOptions, eraseInBackup } from './backup/backup-erasure.js';
-export type { Damage, Remedy } from './compat/deprecated-types.js';
-export {
-  type DumpEnd,
-  type DumpedEnd,
-  type DumpOptions,
-  type DumpSink,
-  dumpNode,
-  /** @deprecated Pass `through` to `dumpNode`, which checks it. */
-  requireReached,
-  /** @deprecated Pass `through` to `dumpNode`, which checks it. */
-  requireSameActor,
-} from './inspect/dump.js';
+export { type DumpEnd, type DumpedEnd, type DumpOptions, type DumpSink, dumpNode } from './inspect/dump.js';
 export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspectNode } from './inspect/inspect-node.js';
 export type { Corruption, RepairAction, VerifiedGroup } from './inspect/verify-group.js';
 export { type Verification, verifyNode } from './inspect/verify-node.js';

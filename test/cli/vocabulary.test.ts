@@ -92,7 +92,7 @@ test('help shows one spelling of each verb and flag', async () => {
   const hidden = {
     group: /\|/,
     'group rm': /\||--yes/,
-    consume: /--glob|--after|--start |START_AFTER|Not read/,
+    consume: /--glob|--after|START_AFTER|Not read/,
     export: /^ {2}--json/m,
     namespaces: /--namespace|--start-after/,
     'group create': /--to |--since|--from-now/,
@@ -100,7 +100,6 @@ test('help shows one spelling of each verb and flag', async () => {
     'webhook create': /--url/,
     'group parked list': /--glob/,
     repair: /--dry-run/,
-    restore: /^ {2}--advertise/m,
   };
   for (const [line, spelling] of Object.entries(hidden)) {
     const help = await helpOf(line);

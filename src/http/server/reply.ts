@@ -97,9 +97,7 @@ export class Reply {
       response.socket?.destroySoon();
       return;
     }
-    // Release 0.1.0a, which had no /v1 API, reported failures under `error`.
-    const deprecated = this.request.url?.startsWith('/v1/') ? {} : { error: problem.detail };
-    const text = problemText({ ...problem, ...deprecated });
+    const text = problemText(problem);
     const waitSeconds = headers['Retry-After'];
     // An EventSource stops permanently on any status except 200, but reconnects when a stream ends.
     if (waitSeconds !== undefined && isEventSource(this.request.headers))

@@ -7,6 +7,7 @@ import {
   type GroupId,
   type LogIndex,
   logIndex,
+  type Member,
   messageOf,
   type Term,
 } from '../../base/index.js';
@@ -25,7 +26,6 @@ import { nodeDisk } from '../../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import type { LogTail, Membership } from '../../wire/index.js';
-import { type InspectedMembership, withClusterFields } from '../compat/deprecated-fields.js';
 import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
 import { storedClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
@@ -53,6 +53,13 @@ export interface InspectedGroup {
   readonly segments: readonly InspectedSegment[];
   /** The last record's index, if a crash left it only in the journal. */
   readonly journaledThrough?: LogIndex;
+}
+
+/** A Raft group's membership, with the addresses and the active version that the cluster has recorded. */
+export interface InspectedMembership extends Membership {
+  /** An unknown address is empty. */
+  readonly members: readonly Member[];
+  readonly activeVersion?: number;
 }
 
 export interface InspectedSegment {
@@ -112,8 +119,6 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
 export type ShownIdentity = Omit<NodeIdentity, 'secret' | 'predecessor'> & {
   readonly format: number;
   readonly predecessor?: Omit<Predecessor, 'secret'>;
-  /** @deprecated Use `predecessor`. */
-  readonly successorOf?: Omit<Predecessor, 'secret'>;
 };
 
 async function identityOf(path: string): Promise<ShownIdentity | string> {
@@ -123,7 +128,7 @@ async function identityOf(path: string): Promise<ShownIdentity | string> {
     const { secret: _, predecessor, ...shown } = { format: 1, ...identity };
     if (predecessor === undefined) return shown;
     const { secret: __, ...former } = predecessor;
-    return { ...shown, predecessor: former, successorOf: former };
+    return { ...shown, predecessor: former };
   } catch (error) {
     rethrowEnvironmentFailure(error);
     return messageOf(error);
@@ -155,6 +160,14 @@ async function inspectGroup(
     membership: membership && withClusterFields(membership, cluster),
     segments,
   };
+}
+
+function withClusterFields(membership: Membership, cluster: ClusterState | undefined): InspectedMembership {
+  const members = membership.members.map((entry) => ({
+    address: cluster?.members.find(({ actor }) => actor === entry.actor)?.address ?? '',
+    ...entry,
+  }));
+  return { ...(cluster && { activeVersion: cluster.activeVersion }), ...membership, members };
 }
 
 function shown<Content>(found: Found<Content>): Content | string {

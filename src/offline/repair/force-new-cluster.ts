@@ -57,8 +57,6 @@ export interface SurvivingStream {
   /** The counter of the last event, or 0 if there is none. */
   readonly lastCounter: number;
   readonly voters: readonly number[];
-  /** @deprecated Use {@link Survivor.others}. */
-  readonly others: Survivor['others'];
 }
 
 export interface SurvivorOptions extends NodeOnDisk {
@@ -234,7 +232,6 @@ function survivorOf({ path, identity }: StoppedFolder, inventory: Inventory | un
       commitIndex,
       lastCounter,
       voters: membership?.voters ?? [],
-      others,
     })),
     lostStreams: inventory?.lostStreams ?? [],
     isCatalogueComplete: needsMigration(identity) || inventory?.survey.isComplete !== false,

@@ -5,7 +5,7 @@ import type { RestoreSelection } from './restore-source.js';
 /** The options of all three calls, so that one object can serve the preview and the restore. */
 const KNOWN: ReadonlySet<string> = new Set(
   `backupDirectory backupKey history sourceStream point retention erasures skipErasure intactOnly onProgress dataDir
-  actor address replace disk segmentBytes client stream replicas`.split(/\s+/),
+  actor replace disk segmentBytes client stream replicas`.split(/\s+/),
 );
 
 const TIME_POINT = "{ kind: 'time', utcMs }";

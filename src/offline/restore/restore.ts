@@ -34,7 +34,6 @@ import { nodeDisk, pathExists } from '../../storage/level/index.js';
 import { IndexWriter } from '../../stream/event-index/index.js';
 import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../wire/index.js';
-import { type DeprecatedRestoredFields, deprecatedRestoredFields } from '../compat/deprecated-fields.js';
 import {
   beginNewCluster,
   openFolder,
@@ -52,12 +51,6 @@ export interface RestoreOptions extends RestoreSelection {
   readonly dataDir: string;
   readonly actor: number;
   /**
-   * The HOST:PORT to record for the node until its first start.
-   *
-   * @deprecated A node announces its address when it starts.
-   */
-  readonly address?: string | undefined;
-  /**
    * Makes the new cluster the successor of a continuous backup's history. Later restores then follow it, and it purges
    * and expires that history. By default, the new cluster is a fork, which never affects the original's backup.
    */
@@ -69,7 +62,7 @@ export interface RestoreOptions extends RestoreSelection {
 }
 
 /** A node restored from a backup. */
-export interface Restored extends RestoreReport, DeprecatedRestoredFields {
+export interface Restored extends RestoreReport {
   readonly directory: string;
   readonly clusterId: string;
   readonly streams: readonly RestoredLog[];
@@ -144,7 +137,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
       ...contents,
     }));
     const nextSteps = [...clusterSteps(plan, { dataDir, actor, directory, isSuccessor, streams })];
-    return { directory, clusterId, streams, ...report, nextSteps, ...deprecatedRestoredFields(streams) };
+    return { directory, clusterId, streams, ...report, nextSteps };
   } catch (error) {
     // If the removal fails, the next restore recreates the contents.
     await disk.remove(path).catch(ignoreFailure);
@@ -179,7 +172,7 @@ async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions)
       const log = emptyLog(DEFAULT_STREAM);
       await write(log, await StreamRestore.prepare(log, plan));
     }
-    await createClusterGroup(storage, identity, streams, plan, options.address);
+    await createClusterGroup(storage, identity, streams, plan);
   } finally {
     await storage.close();
   }
@@ -196,7 +189,6 @@ async function createClusterGroup(
   identity: NewNode['identity'],
   written: readonly NewStream[],
   { cluster }: RestorePlan,
-  address = '',
 ): Promise<void> {
   const { clusterId, actor, instance } = identity;
   const group = CLUSTER_GROUP;
@@ -208,8 +200,8 @@ async function createClusterGroup(
     membership: singleMemberConfiguration(identity),
   });
   const streams = written.map(({ entry }) => entry).sort((a, b) => a.group - b.group);
-  // The node announces its real address when it starts.
-  const founding: Founding = { clusterId, members: [{ actor, instance, address }], streams };
+  // The node announces its address when it starts.
+  const founding: Founding = { clusterId, members: [{ actor, instance, address: '' }], streams };
   const records: LogRecord[] = [];
   const append = (kind: RecordKind, content: object): void => {
     const payload = encodeContent(content);
