@@ -24,13 +24,7 @@ The table uses the names of the [gRPC methods](protocol.md). For example, \`grou
 projection's \`rebuild()\` and \`seek()\` call \`ResetProjection\`.`;
 
 /** These recover through their own protocols, which the introduction describes. */
-const SESSIONS: readonly Operation[] = [
-  OPERATIONS.append,
-  OPERATIONS.produce,
-  OPERATIONS.multiplexProduce,
-  OPERATIONS.session,
-  OPERATIONS.consume,
-];
+const SESSIONS: readonly Operation[] = [OPERATIONS.append, OPERATIONS.produce, OPERATIONS.session, OPERATIONS.consume];
 
 export function retrySections(): string[] {
   const changes = Object.values<Operation>(OPERATIONS).flatMap((operation) => {

@@ -55,7 +55,7 @@ export const CLIENT_LIMITS = {
   /** Connections to such a node for the producers of a shared pool. Each has its own budget for requests and calls. */
   plainProduceConnections: 4,
 
-  // Calls in a session. These limits also apply to the MultiplexService streams of older clients.
+  // Calls in a session
   /** A node ends a session whose client keeps sending requests while this many responses are queued for it. */
   sessionQueuedResponses: 8192,
   /**
@@ -77,7 +77,4 @@ export const CLIENT_LIMITS = {
   sessionQueuedRequestBytes: 8 * MiB,
   /** How long a failing session waits for the outcomes of its batches. */
   sessionSettleMs: 1000,
-
-  /** Commands in one message of MultiplexService. */
-  multiplexCommands: 64,
 } as const;

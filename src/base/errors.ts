@@ -192,7 +192,7 @@ export const ERRORS = {
   },
   UPGRADE_NEEDED: {
     ...FAILED_PRECONDITION,
-    meaning: "A node's version of Flotilla is too old for this operation. Nothing was changed.",
+    meaning: "A node's or the client's version of Flotilla is too old for this operation. Nothing was changed.",
   },
   BACKUP_UNAVAILABLE: {
     ...FAILED_PRECONDITION,

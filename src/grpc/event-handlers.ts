@@ -1,23 +1,9 @@
 import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
-import type { CallContext, DuplexStream, Handlers, ResponseStream } from '../rpc/index.js';
+import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
 import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.js';
-
-/** The handler of EventService.Produce. */
-export type ProduceHandler = (
-  stream: DuplexStream<proto.ProduceRequest, proto.ProduceResponse>,
-  call: Pick<CallContext, 'caller' | 'sentAfterMs'>,
-) => Promise<void>;
-
-export type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
-
-/** The handlers of EventService.Get and EventService.Read. */
-export interface ReadHandlers {
-  get(request: proto.GetRequest, call: ReadContext): Promise<proto.GetResponse>;
-  read(request: proto.ReadRequest, stream: ResponseStream<proto.ReadResponse>, call: ReadContext): Promise<void>;
-}
 
 /** Implements proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {
@@ -28,9 +14,20 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
     publish: async (request, { caller }) => ({
       nodes: await events.publish(caller, { stream: request.stream, content: contentFromProto(request) }),
     }),
-    produce: produceHandler(events),
-    ...readHandlers(events),
-
+    produce: (stream, call) =>
+      events.produce(call.caller, {
+        receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
+        answer: (answer) => stream.send(produceResponseToProto(answer)),
+      }),
+    read: (request, stream, { caller, signal }) => {
+      const sink: ReadSink = {
+        send: (part) => stream.send({ content: partToProto(part) }),
+        whenOpen: () => stream.whenOpen(),
+        encoded: { format: 'protobuf', send: ({ bytes }) => stream.send(new EncodedReadResponse(bytes)) },
+      };
+      return events.readInto(caller, readFromProto(request), sink, signal);
+    },
+    get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
     findReceipt: async (request, { caller, signal }) => {
       const receipt = await events.findReceipt(caller, request, signal);
       return { receipt: receipt && receiptToProto(receipt) };
@@ -42,33 +39,9 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
   };
 }
 
-/** A pre-encoded response with plain events. Wrappers of the response stream must forward it unchanged. */
+/** A pre-encoded response with plain events. */
 class EncodedReadResponse extends EncodedMessage implements proto.ReadResponse {
   readonly content = undefined;
-}
-
-/** Shared by EventService and MultiplexService. */
-export function produceHandler(events: EventUseCases): ProduceHandler {
-  return (stream, call) =>
-    events.produce(call.caller, {
-      receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
-      answer: (answer) => stream.send(produceResponseToProto(answer)),
-    });
-}
-
-/** Shared by EventService and MultiplexService. */
-export function readHandlers(events: EventUseCases): ReadHandlers {
-  return {
-    read: (request, stream, { caller, signal }) => {
-      const sink: ReadSink = {
-        send: (part) => stream.send({ content: partToProto(part) }),
-        whenOpen: () => stream.whenOpen(),
-        encoded: { format: 'protobuf', send: ({ bytes }) => stream.send(new EncodedReadResponse(bytes)) },
-      };
-      return events.readInto(caller, readFromProto(request), sink, signal);
-    },
-    get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
-  };
 }
 
 /** Indexed by the protocol's enum values. */

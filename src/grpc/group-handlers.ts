@@ -31,7 +31,6 @@ import {
   rejectSeconds,
 } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
-import { columnsUnknownTo, deliveriesWithout } from './compat/older-readers.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 
 /** Implements proto/flotilla/v1/group_service.proto. */
@@ -68,7 +67,6 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     },
     consume: (stream, call) => {
       let isPacked = false;
-      const unknownColumns = columnsUnknownTo(call);
       return groups.consume(call.caller, {
         address: call.peer,
         receive: (onRequest) =>
@@ -80,8 +78,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
           // A consumer whose handler blocks its process cannot respond to pings, but its lease is still valid.
           if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
           if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
-          const response = consumeResponseToProto(answer, isPacked);
-          return stream.send(deliveriesWithout(unknownColumns, response));
+          return stream.send(consumeResponseToProto(answer, isPacked));
         },
       });
     },

@@ -6,14 +6,11 @@ import { proto } from '../wire/index.js';
 import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
-import { LegacyClients } from './compat/legacy-clients.js';
-import { multiplexHandlers } from './compat/multiplex/multiplex-session.js';
-import { refusingQueries } from './compat/older-readers.js';
 import { definitionHandlers } from './definition-handlers.js';
 import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
 import { diagnosticsHandlers } from './diagnostics-handlers.js';
 import { erasureHandlers } from './erasure-handlers.js';
-import { eventHandlers, produceHandler, readHandlers } from './event-handlers.js';
+import { eventHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { importHandlers } from './import-handlers.js';
 import { recurringHandlers } from './recurring-handlers.js';
@@ -27,11 +24,9 @@ export { largeBatches } from './decode-batch.js';
 export { remoteReportsOver } from './diagnostics-handlers.js';
 
 /** Registers the client-facing gRPC services on a server. */
-export function addClientServices(server: RpcServer, service: Service, foundedByA8c31cb: () => boolean): void {
+export function addClientServices(server: RpcServer, service: Service): void {
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
-  const legacy = new LegacyClients(foundedByA8c31cb);
-  server.add(...legacy.events(eventHandlers(events)));
-  server.add(proto.MultiplexServiceDefinition, multiplexHandlers(readHandlers(events), produceHandler(events)));
+  server.add(proto.EventServiceDefinition, eventHandlers(events));
   server.add(
     proto.SessionServiceDefinition,
     sessionHandlers({
@@ -49,16 +44,19 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
   server.add(proto.RecurringServiceDefinition, recurringHandlers(service));
   server.add(proto.ScheduleServiceDefinition, scheduleHandlers(service.schedule));
-  server.add(proto.ProjectionServiceDefinition, refusingQueries(projectionHandlers(service.projections)));
+  server.add(proto.ProjectionServiceDefinition, projectionHandlers(service.projections));
   server.add(proto.AggregateServiceDefinition, aggregateHandlers(service.aggregates));
   server.add(proto.TagServiceDefinition, { addTags: (request, { caller }) => service.tags.add(caller, request) });
   server.add(proto.ErasureServiceDefinition, erasureHandlers(service.erasures));
-  server.add(...legacy.streams(streamHandlers(streams)));
+  server.add(proto.StreamServiceDefinition, streamHandlers(streams));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));
   server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster));
   server.add(proto.DiagnosticsServiceDefinition, diagnosticsHandlers(service.diagnostics));
-  server.add(...legacy.backups(backupHandlers(backups, restores, service.catalogueBackup, service.backupProgress)));
+  server.add(
+    proto.BackupServiceDefinition,
+    backupHandlers(backups, restores, service.catalogueBackup, service.backupProgress),
+  );
   server.add(proto.AccessServiceDefinition, accessHandlers(access, tokens), {
     open: ['createToken', 'changePassword'],
   });

@@ -131,7 +131,7 @@ export class ApiServers {
       origins: config.corsOrigins,
       logger: logging.logger('http'),
     });
-    addClientServices(this.server, this.service, () => node.versionView().cluster?.state.isMigrated === true);
+    addClientServices(this.server, this.service);
     addPeerService(this.server, node, this.service);
   }
 

@@ -102,16 +102,8 @@ export const OPERATIONS = {
     growsWithHistory: false,
   },
   writeStatusEvents: { relayName: 'status.write', permission: 'admin', runsOn: 'stream-leader', effect: 'write' },
-  /** The calls inside `session`, `multiplex` and `multiplexProduce` are authorized individually. */
+  /** The calls inside a session are authorized individually. */
   session: { rpc: 'SessionService/Session', permission: 'any', runsOn: 'local', effect: 'write' },
-  multiplex: {
-    rpc: 'MultiplexService/Multiplex',
-    permission: 'any',
-    runsOn: 'local',
-    effect: 'read',
-    growsWithHistory: false,
-  },
-  multiplexProduce: { rpc: 'MultiplexService/MultiplexProduce', permission: 'any', runsOn: 'local', effect: 'write' },
 
   // Scheduled events
   listScheduled: {

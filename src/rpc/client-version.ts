@@ -1,2 +1,24 @@
-/** Request header with the release of the API that the client was written for. The 0.1.0 clients do not send it. */
+import { FlotillaError } from '../base/index.js';
+
+/** Request header with the release of the API that the client was written for. Generated clients may omit it. */
 export const CLIENT_VERSION_HEADER = 'flotilla-client-version';
+
+/** The oldest release whose clients a node serves. Older ones could misread responses, or copy a log wrongly. */
+const OLDEST_CLIENT = { major: 0, minor: 7 };
+
+/**
+ * Returns UPGRADE_NEEDED if the header's value names a release that is no longer served. Only the first two numbers
+ * count, so a pre-release is treated like its release. Any other value proves nothing about the client, and is served.
+ */
+export function rejectionOfClient(version: string): FlotillaError | undefined {
+  const match = /^v?(\d{1,9})\.(\d{1,9})(?:\.\d{1,9})?\b/.exec(version);
+  if (match === null) return undefined;
+  const major = Number(match[1]);
+  const minor = Number(match[2]);
+  if (major > OLDEST_CLIENT.major || (major === OLDEST_CLIENT.major && minor >= OLDEST_CLIENT.minor)) return undefined;
+  return new FlotillaError(
+    'UPGRADE_NEEDED',
+    `this node no longer serves clients of Flotilla ${match[0]}; upgrade the program or command that made this call ` +
+      `to ${OLDEST_CLIENT.major}.${OLDEST_CLIENT.minor}.0 or later`,
+  );
+}

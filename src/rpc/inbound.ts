@@ -21,6 +21,7 @@ import {
 import { isCompression, proto } from '../wire/index.js';
 import { CallExpiries } from './call-expiries.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
+import { CLIENT_VERSION_HEADER, rejectionOfClient } from './client-version.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
 import { type CallKind, type ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
@@ -265,6 +266,12 @@ export class Inbound {
     const method = this.methods.get(path);
     const encoding = String(headers[COMPRESSION_HEADER] ?? 'identity');
     const compression = isCompression(encoding) ? encoding : undefined;
+    const outdated = rejectionOfCaller(method, headers);
+    // An outdated client may call a method that no longer exists, and would blame the node for that.
+    if (method === undefined && outdated !== undefined) {
+      rejectStream(stream, outdated);
+      return;
+    }
     if (method === undefined || (compression === undefined && encoding !== 'identity')) {
       rejectUnsupported(stream, path, method === undefined ? undefined : encoding);
       return;
@@ -276,6 +283,8 @@ export class Inbound {
     try {
       connection.proxies?.requireTls(headers);
       caller = this.callerOf(credentials, method, peer);
+      // After authentication, so that the audit log names the account of the outdated program.
+      if (outdated !== undefined) throw outdated;
       const kind = SPECIAL_SHARES.get(path) ?? this.kindOf(path, session);
       stream.once('close', this.grpcConnections.admit(connection.socket, kind, caller));
     } catch (error) {
@@ -378,6 +387,12 @@ export class Inbound {
 function peerOf({ socket }: ServerHttp2Session, { proxies }: Connection, headers: IncomingHttpHeaders): string {
   const { remoteAddress = '', remotePort } = socket;
   return `${proxies?.resolveClient(remoteAddress, headers) ?? remoteAddress}:${remotePort}`;
+}
+
+/** Health checks and reflection do not depend on the release, and peers compare their versions in the handshake. */
+function rejectionOfCaller(method: InboundMethod | undefined, headers: IncomingHttpHeaders): FlotillaError | undefined {
+  if (method?.standard === true || method?.admits === 'nodes') return undefined;
+  return rejectionOfClient(String(headers[CLIENT_VERSION_HEADER] ?? ''));
 }
 
 function isGrpc(headers: IncomingHttpHeaders): boolean {

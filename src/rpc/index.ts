@@ -16,7 +16,6 @@ export {
 } from './channel-security.js';
 export { type CallOptions, type ConnectionOptions, RpcClient } from './client.js';
 export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
-export { CLIENT_VERSION_HEADER } from './client-version.js';
 export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';
 export { type OnMessage, observed } from './flow-control.js';

@@ -38,8 +38,6 @@ export interface CallContext {
   readonly caller: Caller;
   /** IP:PORT of the caller. */
   readonly peer: string;
-  /** The initial HTTP/2 flow-control window that the caller announced. */
-  readonly windowBytes?: number | undefined;
   /** A `performance.now()` time before which nothing on this call was sent. */
   readonly sentAfterMs: number;
   /** Sends the headers now instead of with the first message, so that the caller sees that it was accepted. */
@@ -75,9 +73,7 @@ export interface DuplexStream<Request, Response> extends ServerStream<Response> 
 
 /** Lets a duplex call carry other calls, with the limits and audit records that they would have on their own. */
 export interface NestedCalls<Response> extends Nesting {
-  /** Replaces the stream's `send`, and counts against the memory budget for unsent responses. */
-  readonly responses: ResponseStream<Response>;
-  /** That budget, for a handler that uses `write` and does its own accounting. */
+  /** The memory budget for unsent responses. The handler charges what it passes to `write`. */
   readonly unsent: UnsentResponses;
   /** Sends a message without backpressure, after the headers. `written` may never run if the stream has broken. */
   write(message: Response, written: () => void): void;
@@ -149,10 +145,6 @@ class Call implements CallContext {
     // grpc-js also emits this after a normal end.
     surface.once('cancelled', () => this.leave());
     if (surface.cancelled) this.leave();
-  }
-
-  get windowBytes(): number | undefined {
-    return this.inbound.streamOf(this.surface.metadata)?.session?.remoteSettings.initialWindowSize;
   }
 
   get sentAfterMs(): number {
@@ -309,7 +301,6 @@ function nestedCalls(call: Call, surface: SurfaceCall & Writable, support: CallS
     },
     reset: () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
     onClosed: (listener) => void stream.once('close', listener),
-    responses: budgetedResponses(call, surface, support),
     decode: (method, bytes) =>
       present(support.decoders.get(method), method).decode({ bytes, compression: undefined, refusal: undefined }),
     failed: (method, request, error) => {

@@ -7,11 +7,9 @@ export { digesting, digestingEarlierForm, TRACE_CONTEXT } from './batch/content-
 export * from './batch/event-rows.js';
 export * from './batch/gathered-events.js';
 export * from './batch/last-events.js';
-export { withoutOccurrences, withoutTags } from './batch/older-bodies.js';
 export * from './batch/packed-body.js';
 export * from './batch/payload.js';
 export * from './batch/record.js';
-export { withKind } from './batch/record-kind-change.js';
 export * from './batch/row-reader.js';
 export { sha256Hex } from './batch/sha256.js';
 export { packState, unpackState } from './batch/structured-state.js';

@@ -73,10 +73,6 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   DeleteRecurringRequest: { target: 'stream', checked: 'name' },
   SessionRequest: { checked: 'frames' },
   SessionFrame: { checked: 'method payload', transport: 'call_id kind credit_bytes' },
-  MultiplexRequest: { checked: 'commands' },
-  CallCommand: { checked: 'get read', transport: 'call_id cancel credit_bytes' },
-  MultiplexProduceRequest: { checked: 'commands' },
-  ProduceCommand: { checked: 'open request', transport: 'call_id end' },
 
   // Consumer groups
   CreateGroupRequest: {

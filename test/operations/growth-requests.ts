@@ -62,19 +62,20 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
     'latest of one customer': read(6, { tags: ['customer:7'], latest: true }),
     'latest of a rare kind': read(REFUNDS, { glob: RARE, latest: true }),
     'latest of a common kind': page({ glob: COMMON, latest: true }),
-  },
-  readChannel: { 'rare kind': read(REFUNDS, { channel: 'refunds' }) },
-  multiplex: {
-    'concurrent gets': ({ client, oldest, middle }) => Promise.all([oldest, middle].map(({ id }) => client.get(id))),
     load: ({ client, order }) => client.aggregate(order, 0, (events) => events + 1).read(),
     'load without its snapshot': ({ client, order }) =>
       client.aggregate(order, 0, (events) => events + 1, { snapshot: { name: 'events', version: 1 } }).read(),
   },
+  readChannel: { 'rare kind': read(REFUNDS, { channel: 'refunds' }) },
   findReceipt: {
     oldest: call(({ shop }) => ({ idempotencyKey: shop.command(0).idempotencyKey })),
     unused: ({ client }) => client.findReceipt('unused'),
   },
-  getEvent: { first: call(({ oldest }) => ({ id: oldest.id })), middle: call(({ middle }) => ({ id: middle.id })) },
+  getEvent: {
+    first: call(({ oldest }) => ({ id: oldest.id })),
+    middle: call(({ middle }) => ({ id: middle.id })),
+    concurrent: ({ client, oldest, middle }) => Promise.all([oldest, middle].map(({ id }) => client.get(id))),
+  },
   trace: {
     childless: call(({ oldest }) => ({ id: oldest.id })),
     down: call(({ middle }) => ({ id: middle.id })),

@@ -14,7 +14,7 @@ const namesWhere = (matches: (operation: Operation) => unknown): string[] =>
  * listed must require `admin` for everything.
  */
 const PERMISSIONS = {
-  any: 'changePassword createToken listMembers multiplex multiplexProduce session',
+  any: 'changePassword createToken listMembers session',
   peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
   monitor: 'getActivity getBackupStatus getDiagnostics getDiskUsage getNodeReport getStatus surveyBackup',
   'append, scoped': `append appendToImport cancelScheduled findReceipt listImports openProducer produce publish
@@ -67,7 +67,7 @@ test('each operation requires the reviewed permission', () => {
 test('every RPC that changes something is audited, except the routine work of clients', () => {
   assert.deepEqual(
     namesWhere(({ rpc, effect, permission, audit }) => rpc && effect !== 'read' && permission !== 'peer' && !audit),
-    words(`acquireProjection append appendToImport consume multiplexProduce openProducer produce publish saveSnapshot
+    words(`acquireProjection append appendToImport consume openProducer produce publish saveSnapshot
       session updateProjection`),
   );
 });

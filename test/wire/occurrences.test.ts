@@ -13,7 +13,6 @@ const timesOf = (events: readonly Pick<Event, 'occurredAt'>[]) => events.map(({ 
 test('every encoding keeps occurrence times, with or without tags, schedules and compression', () => {
   for (const extra of [{}, { tags: ['a'] }, { deliverAt: 2e12 }, { tags: ['a'], deliverAt: 2e12 }]) {
     const events = TIMES.map((occurredAt) => ({ ...EVENT, ...extra, ...(occurredAt !== undefined && { occurredAt }) }));
-    const without = (cleared: object) => wire.packBody(events.map((event) => ({ ...event, ...cleared })));
     for (const packed of [wire.packBody(events), wire.compressBody(wire.packBody(events))]) {
       wire.checkPackedBody(packed, { eventDataBytes: 1000 });
       const reader = wire.openBody(packed.body);
@@ -21,8 +20,6 @@ test('every encoding keeps occurrence times, with or without tags, schedules and
         events.map((_, at) => wire.eventToJson(reader.eventAt(at, ID, 5))),
         events.map(wire.eventToJson),
       );
-      assert.deepEqual(wire.withoutOccurrences(packed), without({ occurredAt: undefined }));
-      assert.deepEqual(wire.withoutTags(packed), without({ occurredAt: undefined, tags: undefined }));
     }
     const rows = new ByteSink();
     for (const event of events) wire.writeRow(rows, event);

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { dueTimesIn, hasSchedules } from '../../src/event/index.js';
-import { checkPackedBody, openBody, packBody, scheduleFrom, withoutSchedules } from '../../src/wire/index.js';
+import { checkPackedBody, openBody, packBody, scheduleFrom } from '../../src/wire/index.js';
 
 const TIME = Date.UTC(2040, 0, 31, 12);
 const EVENT = { namespace: '/a', data: Buffer.from('x') };
 const LIMITS = { eventDataBytes: 10 };
 
-test('a body stores delivery times and delays, and removing them gives the plain body', () => {
+test('a body stores delivery times and delays', () => {
   const { body } = packBody([{ ...EVENT, deliverAt: TIME }, EVENT, { ...EVENT, delayMs: 5 }]);
   assert.deepEqual([...dueTimesIn(body, 3, 1000)], [TIME, 0, 1005]);
   assert.deepEqual(
@@ -20,7 +20,6 @@ test('a body stores delivery times and delays, and removing them gives the plain
   for (const count of [1, 31, 32, 8191, 8192]) {
     const scheduled = packBody(new Array(count).fill({ ...EVENT, type: 't', delayMs: 5 }));
     checkPackedBody(scheduled, LIMITS);
-    assert.deepEqual(withoutSchedules(scheduled.body, count), packBody(new Array(count).fill({ ...EVENT, type: 't' })));
   }
 });
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import type { NewEvent } from '../../src/event/index.js';
-import { checkPackedBody, openBody, packBody, withoutTags } from '../../src/wire/index.js';
+import { checkPackedBody, openBody, packBody } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 import { anyBatch } from './event-arbitrary.js';
 
@@ -17,7 +17,6 @@ test('tags only add columns, so a batch without tags has the bytes that earlier 
       const plain = packed(undefined);
       assert.equal(plain.body[0], delayMs === undefined ? 0x9a : 0x9b);
       assert.deepEqual(packed([]), plain);
-      assert.deepEqual(withoutTags(packed(['a', 'b'])), plain);
     }),
   );
 });

@@ -253,9 +253,9 @@ export class CarriedCall implements CallContext, ResponseStream<unknown> {
 
   private async serveDuplex(): Promise<void> {
     const { carrier } = this;
-    const duplex = new NestedDuplex<unknown, unknown>(this.id, {
+    const duplex = new NestedDuplex<unknown, unknown>({
       decode: (bytes) => this.consume(bytes),
-      respond: (_, response) => this.send(response),
+      respond: (response) => this.send(response),
       hold: (bytes) => carrier.hold(bytes),
       release: (bytes) => carrier.release(bytes),
     });

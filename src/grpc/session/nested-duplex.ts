@@ -4,10 +4,10 @@ import { type DuplexStream, type NestedCalls, type OnMessage, weightOf } from '.
 export const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
 
 /** The gRPC stream that carries a call. */
-export interface DuplexCarrier<Request, Response> {
+interface DuplexCarrier<Request, Response> {
   /** Throws TOO_MANY_REQUESTS if the node has no memory to spare. */
   decode(bytes: Buffer): Request | Promise<Request>;
-  respond(callId: number, response: Response): Promise<void> | undefined;
+  respond(response: Response): Promise<void> | undefined;
   /** Counts bytes against the memory limits until `release`. Returns false, and counts nothing, if they do not fit. */
   hold(bytes: number): boolean;
   release(bytes: number): void;
@@ -18,7 +18,6 @@ export interface DuplexCarrier<Request, Response> {
  * where they would delay the other calls.
  */
 export class NestedDuplex<Request, Response> implements DuplexStream<Request, Response> {
-  readonly id: number;
   private readonly carrier: DuplexCarrier<Request, Response>;
   private readonly queue: Buffer[] = [];
   private queuedBytes = 0;
@@ -27,13 +26,12 @@ export class NestedDuplex<Request, Response> implements DuplexStream<Request, Re
   /** Set once no more requests are accepted. */
   private ending: { readonly error: unknown } | undefined;
 
-  constructor(id: number, carrier: DuplexCarrier<Request, Response>) {
-    this.id = id;
+  constructor(carrier: DuplexCarrier<Request, Response>) {
     this.carrier = carrier;
   }
 
   send(response: Response): Promise<void> | undefined {
-    return this.carrier.respond(this.id, response);
+    return this.carrier.respond(response);
   }
 
   receive(onMessage: OnMessage<Request>): Promise<void> {

@@ -36,7 +36,6 @@ export {
   snapshotBudget,
   snapshotBytes,
 } from './snapshot-ledger.js';
-export { stateWithoutKeys } from './state-without-keys.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './tag-links.js';

@@ -132,7 +132,6 @@ export class LocalCall implements CallContext {
   private nested(): NestedCalls<unknown> {
     this.signal.throwIfAborted();
     return {
-      responses: this.responses(),
       unsent: this.options.unsent,
       write: (message, written) => this.write(this.options.method.encode(message), written),
       reset: () => this.cut('the reader was too slow'),

@@ -83,11 +83,6 @@ export function packGathered(events: readonly Event[]): Buffer {
   return bytes;
 }
 
-/** The body within the result of {@link packGathered}. */
-export function gatheredBodyOf(bytes: Uint8Array): Uint8Array {
-  return bytes.subarray(-uint32At(bytes, 20));
-}
-
 /** Reads the result of {@link packGathered} lazily, by zero-based position. */
 export class GatheredEvents {
   /** The packed bytes. */

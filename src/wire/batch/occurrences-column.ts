@@ -13,8 +13,6 @@ const NONE = Number.POSITIVE_INFINITY;
 
 export interface OccurrencesColumn {
   readonly times: DataView;
-  /** The range of the body that it would not have without occurrence times. */
-  readonly span: readonly [start: number, end: number];
 }
 
 export function encodeOccurrences(events: readonly NewEvent[]): unknown[] {
@@ -28,7 +26,6 @@ export function encodeOccurrences(events: readonly NewEvent[]): unknown[] {
 
 /** If the body has no tags, the cursor is at their two nils. */
 export function readOccurrences(cursor: BodyCursor, count: number, isTagged: boolean): OccurrencesColumn {
-  const start = cursor.position;
   if (!isTagged && !(cursor.skipNil() && cursor.skipNil())) throw malformed('it has only one of the tag columns');
   const times = viewOf(cursor.binary('occurrence times'));
   if (times.byteLength !== count * TIME_BYTES)
@@ -43,7 +40,7 @@ export function readOccurrences(cursor: BodyCursor, count: number, isTagged: boo
     isEmpty = false;
   }
   if (isEmpty) throw malformed('the column of occurrence times is present but empty');
-  return { times, span: [start, cursor.position] };
+  return { times };
 }
 
 export function occurrenceAt({ times }: OccurrencesColumn, position: number): number | undefined {

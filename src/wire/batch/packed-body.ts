@@ -8,8 +8,6 @@ import {
   checkSchedule,
   type EventLimits,
   encodeSchedule,
-  hasOccurrences,
-  hasTags,
   type NewEvent,
   namespaceProblem,
   SCHEDULE_BYTES,
@@ -87,14 +85,6 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
     offset += lengths[position++] ?? 0;
   }
   return body;
-}
-
-/** Copies a body that has delivery times, without them. */
-export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBody {
-  const columnBytes = count * SCHEDULE_BYTES;
-  const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).length));
-  body[0] = bodyHeaderOf(hasTags(scheduled), false, hasOccurrences(scheduled));
-  return { body, count, checksum: crc32(body) };
 }
 
 const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });

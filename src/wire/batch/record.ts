@@ -51,7 +51,7 @@ import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index
  * time (docs/adr/0001-use-the-majoritys-clocks.md).
  */
 export const RECORD_HEADER_BYTES = 52;
-export const CHECKSUM_OFFSET = 48;
+const CHECKSUM_OFFSET = 48;
 const RECORD_FORMAT = 1;
 /**
  * A purged record ends with a trailer, which its length and CRC-32 include: the checksum that the record had when it
@@ -383,16 +383,9 @@ export function encodeCheckpoint(
 }
 
 /**
- * Encodes a checkpoint for a backup by release 0.2.0, which cannot decode its state. Releases before 0.4.0 read
- * `fallback` as the state, and later ones read the real state from the first line.
+ * The checksum must already be verified. Throws FOREIGN_NODE if the format is unknown. In a backup that release 0.2.0
+ * took of a newer node, the first line holds the state as `fullState`, and a reduced state follows it.
  */
-export function encodeCheckpointWithFallback({ state, ...origin }: Checkpoint, fallback: Uint8Array): Buffer {
-  const fullState = Buffer.from(state).toString('base64');
-  const line = JSON.stringify({ format: CHECKPOINT_FORMATS.plain, ...origin, fullState });
-  return Buffer.concat([Buffer.from(`${line}\n`), fallback]);
-}
-
-/** The checksum must already be verified. Throws FOREIGN_NODE if the format is unknown. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const lineEnd = bytes.indexOf(LINE_END);
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();

@@ -12,8 +12,6 @@ export interface TagsColumn {
   /** The tags of event `p` are those from `index[offsets[p]]` up to, but not including, `index[offsets[p + 1]]`. */
   readonly offsets: Uint32Array;
   readonly index: Uint8Array | Uint32Array;
-  /** The offsets of both columns in the body. */
-  readonly span: readonly [start: number, end: number];
 }
 
 /** The number of tags or events to process between yields. */
@@ -47,7 +45,6 @@ export function encodeTags(events: readonly NewEvent[]): [distinct: string[], li
 }
 
 export function* readTags(cursor: BodyCursor, count: number): Work<TagsColumn> {
-  const start = cursor.position;
   const length = cursor.array('tags', count * 2 ** 8);
   if (length === 0) throw malformed('the column of tags is present but empty');
   const distinct: string[] = [];
@@ -68,7 +65,7 @@ export function* readTags(cursor: BodyCursor, count: number): Work<TagsColumn> {
     if ((index[at] ?? 0) >= length) throw malformed(`index of tags points to tag ${index[at]} of ${length}`);
     if (at % 2 ** 16 === 2 ** 16 - 1) yield;
   }
-  return { distinct, offsets, index, span: [start, cursor.position] };
+  return { distinct, offsets, index };
 }
 
 /** Returns undefined if the event has no tags. */

@@ -15,7 +15,6 @@ export * from '../gen/flotilla/v1/event.js';
 export * from '../gen/flotilla/v1/event_service.js';
 export * from '../gen/flotilla/v1/group_service.js';
 export * from '../gen/flotilla/v1/import_service.js';
-export * from '../gen/flotilla/v1/multiplex_service.js';
 export * from '../gen/flotilla/v1/namespace_service.js';
 export * from '../gen/flotilla/v1/peer_service.js';
 export * from '../gen/flotilla/v1/projection_service.js';

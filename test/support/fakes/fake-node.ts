@@ -2,9 +2,8 @@ import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
 import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
-import type { ReadHandlers } from '../../../src/grpc/event-handlers.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { CallContext, DuplexStream, ServerStream } from '../../../src/rpc/index.js';
+import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import {
   checkPackedBody,
@@ -90,7 +89,7 @@ export class FakeNode {
       },
       onInternalError: (error) => process.emitWarning(String(error)),
     });
-    const reads: ReadHandlers = {
+    const reads: Pick<Handlers<typeof proto.EventServiceDefinition>, 'read' | 'get'> = {
       read: (request, stream, call) => this.read(request, stream, call),
       get: (request) => this.get(request),
     };
