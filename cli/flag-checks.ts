@@ -113,7 +113,7 @@ function reportIgnoredVariable(command: Command, option: Option, name: string): 
 
 /**
  * What a command does without an option, if a warning would come too late. The variable may be meant for another
- * command, or for this one, since 0.3.0 read it. Neither applying nor ignoring it is then safe.
+ * command, or for this one. Neither applying nor ignoring it is then safe.
  */
 function unsafeDefault(settings: Settings, name: string, option: string): string | undefined {
   // A restore without the file brings erased events back.

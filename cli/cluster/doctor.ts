@@ -39,7 +39,7 @@ export function doctorCommand(): Command {
 
 interface Report {
   readonly findings: readonly Finding[];
-  /** Undefined if the node runs an older release or has not joined its cluster. */
+  /** Undefined if the node could not report it, as before it has joined its cluster. */
   readonly backup?: BackupStatus | undefined;
 }
 

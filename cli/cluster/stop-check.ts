@@ -19,9 +19,8 @@ type ClusterCalls = Pick<FlotillaClient, 'status' | 'diagnose' | 'streams'> & {
 };
 
 /**
- * Checks that all members except one are up, linked and caught up. It uses only calls that 0.2.0 also serves, so it can
- * guard an upgrade from that release. Call {@link run} repeatedly: a replica counts as caught up once any run has found
- * it caught up.
+ * Checks that all members except one are up, linked and caught up. Call {@link run} repeatedly: a replica counts as
+ * caught up once any run has found it caught up.
  */
 export class StopCheck {
   private readonly client: ClusterCalls;

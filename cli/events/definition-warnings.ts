@@ -18,9 +18,6 @@ const FLAGS: LabelSyntax = {
   tag: (name) => shellCommand`--tag ${`${name}:VALUE`}`,
 };
 
-/** The caller may not read, or the node is too old to record definitions or to know the call. */
-const NOTHING_TO_CHECK: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UPGRADE_NEEDED', 'FOREIGN_NODE']);
-
 /** The node compares the events while it appends them, so the warnings need no request. */
 export function warnOfMissingLabels(client: FlotillaClient, syntax = FLAGS): void {
   const reported = new ReportedLabels();
@@ -50,7 +47,7 @@ async function definitionsOf(client: FlotillaClient): Promise<readonly DefinedLa
   try {
     return await client.definitionsToCheck({ signal });
   } catch (error) {
-    if (error instanceof FlotillaError && NOTHING_TO_CHECK.has(error.code)) return [];
+    if (error instanceof FlotillaError && error.code === 'PERMISSION_DENIED') return [];
     const cause = signal.aborted ? 'no response in time' : messageOf(error);
     warn(`could not check whether events lack the version or tags of a recorded definition: ${cause}`);
     return [];

@@ -76,7 +76,7 @@ export class UnnamedImport implements ImportRun {
     const signal = dryRun ? AbortSignal.timeout(DRY_RUN_TIMEOUT_MS) : this.job.signal;
     this.receivers ??= this.client.receivers({ signal }).catch((error) => {
       if (!(error instanceof FlotillaError) || (!dryRun && error.code === 'UNREACHABLE')) throw error;
-      // An older node lacks these calls, and the append reports any other problem itself.
+      // The append reports any other problem itself.
       if (dryRun && (error.code === 'UNREACHABLE' || signal.aborted))
         warn('no node responded, so consumer groups and webhooks were not checked');
       return undefined;

@@ -22,21 +22,7 @@ export function previewText(stream: string, preview: RetentionPreview): string {
 export async function confirmRetention(client: FlotillaClient, stream: string, changes: StreamChanges): Promise<void> {
   const hasLimit = [changes.maxEvents, changes.maxBytes, changes.maxAgeMs].some((limit) => typeof limit === 'number');
   if (!hasLimit && changes.keepUnfinished !== false) return;
-  const warning = await deletionWarning(client, stream, changes);
-  if (warning !== undefined && !(await confirm(`${warning}. Continue?`)))
+  const preview = await previewRetention(client, changes);
+  if (preview.deletedEvents > 0 && !(await confirm(`${previewText(stream, preview)}. Continue?`)))
     throw new FlotillaError('CANCELLED', 'nothing was changed');
-}
-
-async function deletionWarning(
-  client: FlotillaClient,
-  stream: string,
-  changes: StreamChanges,
-): Promise<string | undefined> {
-  try {
-    const preview = await previewRetention(client, changes);
-    return preview.deletedEvents === 0 ? undefined : previewText(stream, preview);
-  } catch (error) {
-    if (!(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED') throw error;
-    return `This may permanently delete events from stream ${stream}; only an upgraded cluster can count them`;
-  }
 }

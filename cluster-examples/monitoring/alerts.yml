@@ -152,10 +152,7 @@ groups:
           runbook_url: docs/operations/runbook.md#unknown-outcomes
 
       - alert: FlotillaConsumerGroupStalled
-        # Nodes before 0.5.0 report only the age of the backlog.
-        expr: >-
-          max without (instance, pod)
-          (flotilla_consumer_group_stalled_seconds or flotilla_consumer_group_backlog_age_seconds) > 900
+        expr: max without (instance, pod) (flotilla_consumer_group_stalled_seconds) > 900
         for: 5m
         labels: { severity: warning }
         annotations:

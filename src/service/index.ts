@@ -43,7 +43,6 @@ export {
   type NewBatch,
   type Receipt,
 } from './produce/append-admission.js';
-export { hashOfKey } from './produce/hashed-key.js';
 export type * from './produce/produce-messages.js';
 export type { ProjectionStatus } from './projections/projection-status.js';
 export type { ProjectionUseCases } from './projections/projections.js';

@@ -150,7 +150,7 @@ describe('HTTP API', () => {
       assert.equal(await statusFor(host), '403', host);
   });
 
-  it('maps events and conditions to a batch, and derives its stamp from the idempotency key', async () => {
+  it('maps events and conditions to a batch, with the idempotency key', async () => {
     const batches: NewBatch[] = [];
     const append = async (_: unknown, batch: NewBatch): Promise<Receipt> => {
       batches.push(batch);
@@ -166,7 +166,7 @@ describe('HTTP API', () => {
       await post(url, '{"namespace":"/a"}\n\n{"namespace":"/b"}\n', lines),
     ])
       assert.equal(response.status, 201);
-    const [first, second, third] = batches;
+    const [first] = batches;
     const namespaces = batches.map(({ content }) =>
       content.kind === 'events' ? content.events.map(({ namespace }) => namespace) : [],
     );
@@ -175,23 +175,23 @@ describe('HTTP API', () => {
       { globs: ['/a', '/b,c'], after: id },
       { globs: ['/d'], after: undefined },
     ]);
-    assert.deepEqual(first?.stamp, second?.stamp);
-    assert.notDeepEqual(first?.stamp, third?.stamp);
+    assert.deepEqual(
+      batches.map(({ idempotencyKey }) => idempotencyKey),
+      ['k', 'k', 'other'],
+    );
   });
 
-  it('while older nodes may remain, a new UTF-8 idempotency key is stored as they read it', async () => {
+  it('an idempotency key is UTF-8, unless the stream has stored its bytes as Latin-1', async () => {
     const keys: unknown[] = [];
     const url = await serve({
-      storesKeys: true,
-      decodesKeyHeaders: false,
-      findReceipt: async (_, { idempotencyKey }) => (idempotencyKey === 'used-ü' ? RECEIPT : undefined),
+      findReceipt: async (_, { idempotencyKey }) => (idempotencyKey === 'used-Ã¼' ? RECEIPT : undefined),
       append: async (_, { idempotencyKey }) => {
         keys.push(idempotencyKey);
         return RECEIPT;
       },
     });
     for (const key of ['new-Ã¼', 'used-Ã¼']) await post(url, '{"namespace":"/a"}', { 'idempotency-key': key });
-    assert.deepEqual(keys, ['new-Ã¼', 'used-ü']);
+    assert.deepEqual(keys, ['new-ü', 'used-Ã¼']);
   });
 
   it('the error for an invalid request names the offending field', async () => {

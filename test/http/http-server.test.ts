@@ -128,9 +128,8 @@ describe('HTTP server', () => {
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) {
       const response = await get(port, '/metrics', { method });
       assert.deepEqual([response.status, response.headers.get('allow')], [405, 'GET, HEAD']);
-      const { detail, error } = JSON.parse(await response.text());
+      const { detail } = JSON.parse(await response.text());
       assert.match(detail, /GET, HEAD/);
-      assert.equal(error, detail);
     }
   });
 

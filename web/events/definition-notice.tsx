@@ -54,7 +54,7 @@ export function DefinitionNotice({ stream, onReady }: NoticeProps): VNode {
   const missing = data && new DefinitionCheck(data).take(event);
   return (
     <div ref={ref} class="definition-notice">
-      {data === undefined && error !== undefined && error.status !== 403 && error.code !== 'UPGRADE_NEEDED' && (
+      {data === undefined && error !== undefined && error.status !== 403 && (
         <Banner tone="warning">
           Could not check whether the event lacks the version or tags of a recorded definition: {error.message}
         </Banner>

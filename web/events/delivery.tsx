@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import { Badge, Time } from '../ui/layout.js';
 
-/** `unknown` if the cluster cannot report the state, such as before cluster version 5. */
+/** `unknown` if the request for the state failed. */
 export type DeliveryState = 'pending' | 'due' | 'cancelled' | 'unknown';
 
 export async function deliveryStateOf(stream: string, id: string, signal: AbortSignal): Promise<DeliveryState> {

@@ -1,7 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { api, dataOf } from '../api/client.js';
-import { toApiError } from '../api/error.js';
 import type { Stream } from '../api/types.js';
 import { refresh } from '../state/query.js';
 import { href } from '../state/route.js';
@@ -126,21 +125,16 @@ function HoldBanner({ stream, hold }: { stream: string; hold: NonNullable<Stream
 /** Describes the events that new limits would delete. Undefined if there are none. */
 async function deletionWarning(stream: string, body: Retention): Promise<string | undefined> {
   if ((body.maxAgeMs ?? body.maxBytes ?? body.maxEvents) === null) return undefined;
-  try {
-    const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents } = await dataOf(
-      api.POST('/v1/streams/{stream}/retention/preview', { params: { path: { stream } }, body }),
-    );
-    if (lastDeletedId === null) return undefined;
-    const deferred =
-      deferredEvents === 0 ? '' : ` A pending scheduled event delays the deletion of ${formatCount(deferredEvents)}.`;
-    return (
-      `This permanently deletes ${plural(deletedEvents, 'event')} from stream ${stream}, ` +
-      `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred}`
-    );
-  } catch (error) {
-    if (toApiError(error).code !== 'UPGRADE_NEEDED') throw error;
-    return `This may permanently delete events from stream ${stream}. Only an upgraded cluster can count them.`;
-  }
+  const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents } = await dataOf(
+    api.POST('/v1/streams/{stream}/retention/preview', { params: { path: { stream } }, body }),
+  );
+  if (lastDeletedId === null) return undefined;
+  const deferred =
+    deferredEvents === 0 ? '' : ` A pending scheduled event delays the deletion of ${formatCount(deferredEvents)}.`;
+  return (
+    `This permanently deletes ${plural(deletedEvents, 'event')} from stream ${stream}, ` +
+    `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred}`
+  );
 }
 
 function RetentionDialog({

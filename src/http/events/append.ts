@@ -6,20 +6,10 @@ import {
   emptyTermOf,
   excerpt,
   formatEventId,
-  type ProducerStamp,
   parseEventId,
-  producerIdOf,
   requiredTextsFrom,
 } from '../../event/index.js';
-import {
-  type BatchContent,
-  type EventUseCases,
-  firstSentAfter,
-  hashOfKey,
-  type NewBatch,
-  type Receipt,
-  type Service,
-} from '../../service/index.js';
+import { type BatchContent, firstSentAfter, type NewBatch, type Receipt, type Service } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
@@ -86,7 +76,7 @@ export async function append(
     return jsonOf(PUBLISHED, { nodes: await events.publish(request.caller, { stream, content }) });
   }
   const stamped =
-    key === undefined ? {} : deduplicationOf(events, await keyOfHeader(events, String(key), request), request, query);
+    key === undefined ? {} : deduplicationOf(await keyOfHeader(events, String(key), request), request, query);
   try {
     const receipt = await events.append(request.caller, {
       stream,
@@ -179,21 +169,15 @@ export function conditionsOf(given: ValueOf<typeof CONDITIONS>, field: string): 
   }));
 }
 
-/**
- * Returns the fields that deduplicate a request with an idempotency key. Until the cluster can store keys, a key is
- * treated as a producer with a single batch.
- */
+/** Returns the fields that deduplicate a request with an idempotency key. */
 function deduplicationOf(
-  events: EventUseCases,
   idempotencyKey: string,
-  { caller, sentAfterMs }: Request,
+  { sentAfterMs }: Request,
   { firstSentMsAgo = 0 }: AppendQuery,
-): Pick<NewBatch, 'idempotencyKey' | 'stamp' | 'firstSentAfterMs'> {
+): Pick<NewBatch, 'idempotencyKey' | 'firstSentAfterMs'> {
   checkIdempotencyKey(idempotencyKey, 'idempotency-key');
   const firstSentAfterMs = firstSentAfter(firstSentMsAgo, { sentAfterMs });
-  if (events.storesKeys) return firstSentMsAgo === 0 ? { idempotencyKey } : { idempotencyKey, firstSentAfterMs };
-  const stamp: ProducerStamp = { producer: producerIdOf(hashOfKey(caller, idempotencyKey)), epoch: 1, sequence: 1 };
-  return { stamp, firstSentAfterMs };
+  return firstSentMsAgo === 0 ? { idempotencyKey } : { idempotencyKey, firstSentAfterMs };
 }
 
 const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {

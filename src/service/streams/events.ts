@@ -119,16 +119,6 @@ export class EventUseCases {
     relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
 
-  /** Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
-  get storesKeys(): boolean {
-    return this.options.admission.storesKeys;
-  }
-
-  /** Whether every member reads an `Idempotency-Key` header as UTF-8. */
-  get decodesKeyHeaders(): boolean {
-    return this.options.view().cluster?.has(FEATURES.utf8KeyHeaders) === true;
-  }
-
   /**
    * Appends a batch. Resolves once it is durable on a majority and this node can serve it. Rejects with the errors of
    * `Stream.submit`, or with an INVALID_ARGUMENT or MESSAGE_TOO_LARGE that names the field.

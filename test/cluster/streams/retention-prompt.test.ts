@@ -2,14 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { firstBatchId } from '../../support/ids.js';
-import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import {
   CommandProcess,
   type CommandResult,
   flotilla,
   QUICK_COMMAND,
 } from '../../support/processes/command-process.js';
-import { start } from '../upgrade/releases.js';
 
 const EVENTS = Array.from({ length: 10 }, () => ({ namespace: '/a' }));
 
@@ -50,20 +49,5 @@ test(
     assert.deepEqual(await outcomeOf(await inTerminal(address, '--max-events 9', 'y')), [0, 9]);
     assert.deepEqual(await outcomeOf(await inTerminal(address, '--max-events 8 --yes')), [0, 8]);
     assert.deepEqual(await outcomeOf(await inScript(address, '--max-events 7')), [0, 7]);
-  }),
-);
-
-test(
-  'beside an older node, a dry run is refused and a terminal still asks',
-  withCluster({ nodes: 2 }, async (cluster) => {
-    await Promise.all([start(cluster, '1e824f7', [cluster.node(1)]), start(cluster, 'current', [cluster.node(2)])]);
-    await cluster.client().append(EVENTS);
-    for (const { address } of cluster.nodes) {
-      const client = cluster.client({ hosts: address, followLeader: false });
-      await assert.rejects(client.setStream({ maxEvents: 1 }, { dryRun: true }), { code: 'UPGRADE_NEEDED' });
-      assert.equal((await client.stream()).settings.maxEvents, null);
-    }
-    const { stdout } = await inTerminal(cluster.node(1).address, '--max-events 5', 'y');
-    assert.match(stdout, /may permanently delete events.*max events +5/s);
   }),
 );

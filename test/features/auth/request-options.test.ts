@@ -7,7 +7,7 @@ import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { producerIdOf } from '../../../src/event/index.js';
 import { channelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { hashOfKey } from '../../../src/service/index.js';
+import { hashOfKey } from '../../../src/service/produce/hashed-key.js';
 import { proto } from '../../../src/wire/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
