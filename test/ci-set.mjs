@@ -18,7 +18,7 @@ export const ALWAYS = [
   'test/cluster/erasure/',
   'test/cluster/membership/',
   'test/features/erasure/',
-  // The data and the programs of earlier releases.
+  // The data of every release, and the programs of the last one.
   'test/upgrade/fixtures.',
   'test/upgrade/backups.',
   'test/cluster/compat/rolling-upgrade.',

@@ -1,18 +1,13 @@
-/** Runs `buf breaking` against each release and fails unless the findings are exactly its known differences. */
+/** Runs `buf breaking` against the last release and fails unless the findings are exactly its known differences. */
 import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
-import { ROOT, recordedList, recordPath, releases } from './records.js';
+import { ROOT, recordPath, releases, unexplained } from './records.js';
 
 /** The exit code of buf if it ran and has findings. */
 const HAS_FINDINGS = 100;
 
 for (const release of releases()) {
-  const found = findingsAgainst(release);
-  const known = recordedList(release, 'known-protocol');
-  const problems = [
-    ...found.filter((each) => !known.includes(each)).map((each) => `breaks ${release}: ${each}`),
-    ...known.filter((each) => !found.includes(each)).map((each) => `no longer differs from ${release}: ${each}`),
-  ];
+  const problems = unexplained(findingsAgainst(release), release, 'protocol');
   for (const problem of problems) console.error(problem);
   if (problems.length > 0) process.exitCode = 1;
 }

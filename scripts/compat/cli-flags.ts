@@ -11,10 +11,9 @@ type Commands = Record<string, () => Command | Promise<Command>>;
 
 /** Lists every command, alias, positional argument and flag of a built checkout, including hidden ones. */
 export async function cliFlags(root: string): Promise<string[]> {
-  const { COMMANDS } = await importBuilt<{ COMMANDS?: Commands }>(root, 'cli/command-line.js');
+  const { COMMANDS } = await importBuilt<{ COMMANDS: Commands }>(root, 'cli/command-line.js');
   const entries: string[] = [];
-  for (const [name, load] of Object.entries(COMMANDS ?? (await firstReleaseCommands(root))))
-    entries.push(...entriesOf(name, await load()));
+  for (const [name, load] of Object.entries(COMMANDS)) entries.push(...entriesOf(name, await load()));
   return entries;
 }
 
@@ -33,13 +32,4 @@ function entriesOf(name: string, command: Command): string[] {
     ...[...aliases, ...positions, ...flags].map((entry) => `${name}: ${entry}`),
     ...command.commands.flatMap((child) => entriesOf(`${name} ${child.name()}`, child)),
   ];
-}
-
-/** Release a8c31cb does not export its table of commands. */
-async function firstReleaseCommands(root: string): Promise<Commands> {
-  const names = 'serve produce backup restore consume get export import namespaces cluster inspect verify dump stream';
-  const entries = names
-    .split(' ')
-    .map(async (name) => [name, (await importBuilt<Commands>(root, `cli/${name}.js`))[`${name}Command`]]);
-  return Object.fromEntries(await Promise.all(entries));
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { missEvent } from '../../test/cluster/compat/version-6-calls.js';
+import { missEvent } from '../../test/cluster/compat/calls/consumers.js';
 import { Receiver } from '../../test/support/clients/receiver.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
 import { CommandProcess, commandOf } from '../../test/support/processes/command-process.js';

@@ -3,7 +3,7 @@
  * `npm run compat -- COMMIT CHECKOUT` records a release from a built checkout of it.
  */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { apiReport } from './api-report.js';
 import { cliFlags } from './cli-flags.js';
@@ -30,5 +30,4 @@ async function recordRelease(release: string, root: string): Promise<void> {
   writeFileSync(recordPath(release, 'api.yaml'), formatApi(apiReport(root)));
   const image = recordPath(release, 'protocol.binpb');
   execFileSync(join(ROOT, 'node_modules/.bin/buf'), ['build', '--exclude-source-info', '-o', image], { cwd: root });
-  for (const name of ['known-api', 'known-protocol']) appendFileSync(recordPath(release, `${name}.txt`), '');
 }

@@ -1,14 +1,15 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Document, isScalar, parse, visit } from 'yaml';
 import type { ApiReport } from './api-report.js';
+import { unaccepted } from './known-differences.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const CURRENT_API_PATH = join(ROOT, 'test/compat/api.yaml');
 const RELEASES_PATH = join(ROOT, 'test/compat/releases');
 
-/** The commits of all recorded releases. */
+/** The commits of the recorded releases. Normally, that is only the last one. */
 export function releases(): string[] {
   return readdirSync(RELEASES_PATH).sort();
 }
@@ -27,6 +28,16 @@ export function recordedList(release: string, name: string): string[] {
 export function missingFrom(found: readonly string[], release: string, name: string): string[] {
   const present = new Set(found);
   return recordedList(release, name).filter((entry) => !present.has(entry));
+}
+
+/**
+ * Compares the differences from one of a release's records with those that `known-NAME.txt` accepts. Returns each
+ * difference that is not accepted, and each fault of that file.
+ */
+export function unexplained(differences: readonly string[], release: string, name: string): string[] {
+  const path = recordPath(release, `known-${name}.txt`);
+  const known = existsSync(path) ? readFileSync(path, 'utf8') : '';
+  return unaccepted(differences, known).map((problem) => `${release}/known-${name}.txt ${problem}`);
 }
 
 export function readApi(path: string): ApiReport {

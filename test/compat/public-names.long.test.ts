@@ -11,9 +11,9 @@ import {
   missingFrom,
   ROOT,
   readApi,
-  recordedList,
   recordPath,
   releases,
+  unexplained,
 } from '../../scripts/compat/records.js';
 
 const current = apiReport(ROOT);
@@ -26,11 +26,11 @@ test('the committed API report is up to date', () => {
   assert.deepEqual(changed, [], `${changed.join(', ')} changed; run "npm run compat" and review the diff`);
 });
 
-test('removing an export or a method that 0.3.0 added is reported', () => {
+test('removing an export or a method is reported', () => {
   const { 'flotilla/client type ClientOf': _, ...exports } = current.exports;
   const { findReceipt: __, ...client } = current.types['$FlotillaClient'] as Members;
   const reduced = { exports, types: { ...current.types, $FlotillaClient: client } };
-  const breaks = apiBreaks(readApi(recordPath('1e824f7', 'api.yaml')), reduced);
+  const breaks = apiBreaks(current, reduced);
   for (const name of ['flotilla/client type ClientOf', 'FlotillaClient.findReceipt'])
     assert.ok(breaks.includes(`${name}: removed`), `${name} in ${breaks}`);
 });
@@ -42,19 +42,19 @@ test('each entry point lists its names', () => {
   }
 });
 
+test('the declared values can be imported', async () => {
+  for (const [entry = '', kind, name = ''] of Object.keys(current.exports).map((key) => key.split(' ')))
+    if (kind === 'value') assert.ok(name in (await import(entry)), `${entry} does not export ${name}`);
+});
+
 for (const release of releases()) {
   const released = readApi(recordPath(release, 'api.yaml'));
 
   test(`the types and signatures of ${release} are still compatible`, () => {
-    assert.deepEqual(apiBreaks(released, current), recordedList(release, 'known-api').sort());
-  });
-
-  test(`the values that ${release} exported can be imported`, async () => {
-    for (const [entry = '', kind, name = ''] of Object.keys(released.exports).map((key) => key.split(' ')))
-      if (kind === 'value') assert.ok(name in (await import(entry)), `${entry} does not export ${name}`);
+    assert.deepEqual(unexplained(apiBreaks(released, current), release, 'api'), []);
   });
 
   test(`the commands and flags of ${release} still exist`, async () => {
-    assert.deepEqual(missingFrom(await cliFlags(ROOT), release, 'cli'), []);
+    assert.deepEqual(unexplained(missingFrom(await cliFlags(ROOT), release, 'cli'), release, 'cli'), []);
   });
 }

@@ -3,7 +3,7 @@
  * tests compare the messages of this checkout with recorded bytes. See record-relays.ts.
  */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT, recordPath, releases } from '../../scripts/compat/records.js';
@@ -69,7 +69,7 @@ function missingFrom(calls: readonly RecordedCall[], expected: readonly Recorded
   return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
 }
 
-for (const release of releases().filter((each) => existsSync(recordPath(each, 'relays.jsonl')))) {
+for (const release of releases()) {
   const released = read(recordPath(release, 'relays.jsonl'));
 
   test(`relayed calls keep every name and property of ${release}`, () => {

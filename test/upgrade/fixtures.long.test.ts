@@ -50,8 +50,12 @@ const archives = namesEndingIn('.tar.gz');
 
 type Connect = (stream: string) => FlotillaClient;
 
-test('every release has fixtures, and every archive has its expected contents', () => {
-  assert.deepEqual([...new Set(archives.map((name) => dirname(name)))], releases());
+test('the last release has fixtures, and every archive has its expected contents', () => {
+  for (const release of releases())
+    assert.ok(
+      archives.some((name) => dirname(name) === release),
+      release,
+    );
   assert.deepEqual(namesEndingIn('.json'), archives);
 });
 

@@ -9,7 +9,7 @@ import { systemClock } from '../../../src/raft-group/index.js';
 import { readIdentity } from '../../../src/storage/directory/index.js';
 import * as currentStorage from '../../../src/storage/index.js';
 import { CLUSTER, copyOf, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../../storage/fixture.js';
-import { releaseBuild } from './release-build.js';
+import { LAST_RELEASE, releaseBuild } from './release-build.js';
 
 type Release = typeof currentStorage & Pick<typeof currentCluster, 'MACHINES'>;
 
@@ -77,20 +77,20 @@ class SharedDirectory {
   }
 }
 
-for (const commit of ['5289e1b', '68dee4a', 'd3fca2f', '1e824f7', '9d5ed7a', 'ad8c9e0']) {
-  test(`${commit} and this release can take turns on a data directory without a false DATA_LOSS`, async (t) => {
-    const released = await load(commit);
-    const shared = new SharedDirectory(t, await scratchDirectory(t));
-    for (const release of [released, CURRENT, CURRENT, released, released, CURRENT]) await shared.run(release);
-    await shared.run(released, { isKilledInStartup: true });
-    await shared.run(CURRENT);
-    await shared.runTool(released);
-    await shared.run(CURRENT);
-    await shared.run(released);
-    await shared.run(CURRENT, { isKilledInStartup: true });
-    await shared.run(CURRENT);
-  });
+test('the last release and this one can take turns on a data directory without a false DATA_LOSS', async (t) => {
+  const released = await load(LAST_RELEASE);
+  const shared = new SharedDirectory(t, await scratchDirectory(t));
+  for (const release of [released, CURRENT, CURRENT, released, released, CURRENT]) await shared.run(release);
+  await shared.run(released, { isKilledInStartup: true });
+  await shared.run(CURRENT);
+  await shared.runTool(released);
+  await shared.run(CURRENT);
+  await shared.run(released);
+  await shared.run(CURRENT, { isKilledInStartup: true });
+  await shared.run(CURRENT);
+});
 
+for (const commit of [LAST_RELEASE, '5289e1b', '68dee4a', 'd3fca2f', '1e824f7', '9d5ed7a', 'ad8c9e0']) {
   test(`a stale file from ${commit} is detected if it is put back after this release has run`, async (t) => {
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     await shared.run(await load(commit));

@@ -1,11 +1,11 @@
 import { test } from 'node:test';
 import { checkReadersOutlastBuild } from '../../features/operations/held-builds.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { releasedClientModule } from './release-build.js';
+import { LAST_RELEASE, releasedClientModule } from './release-build.js';
 
 test(
-  'the reads, tails, projections and workers of 0.4.0 wait for a build that outlasts their timeout',
+  'the reads, tails, projections and workers of the last release wait for a build that outlasts their timeout',
   withEmbeddedCluster({ nodes: 1 }, async (cluster, context) =>
-    checkReadersOutlastBuild(context, cluster, await releasedClientModule('d3fca2f')),
+    checkReadersOutlastBuild(context, cluster, await releasedClientModule(LAST_RELEASE)),
   ),
 );

@@ -9,7 +9,7 @@ import type * as client from '../../../src/client/index.js';
 import { scriptOf } from '../../bundle-command.mjs';
 import { ROOT } from '../../support/processes/command-process.js';
 
-export const LAST_RELEASE = '5289e1b';
+export const LAST_RELEASE = 'ef64fd6';
 
 const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');

@@ -1,4 +1,4 @@
-/** Runs the backup job of each release against a current node that only the same release's client has used. */
+/** Runs the backup job of the last release against a current node that only the same release's client has used. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -16,95 +16,85 @@ import { CommandProcess } from '../../support/processes/command-process.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { versionActive } from '../upgrade/releases.js';
-import { releaseBuild, releasedClient } from './release-build.js';
+import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.js';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 const STREAMS = ['whole', 'trimmed'];
-const pristine = 'releases before 0.4.0 cannot back up a gap';
 
-for (const release of ['ad8c9e0', '9d5ed7a', '1e824f7', 'd3fca2f', '68dee4a', '5289e1b'])
-  for (const isSecure of [false, true])
-    test(
-      `${release} backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,
-      withEmbeddedCluster({ pristine, nodes: 1, isSecure, args: ARGS }, async (cluster) => {
-        const node = cluster.node(1);
-        const cwd = dirname(cluster.dataDir);
-        const ca = isSecure ? cluster.key.ca : undefined;
-        const asAdmin = isSecure ? { ca, identity: cluster.key.identity } : {};
-        const hasSnapshots = release !== 'ad8c9e0';
-        const program = join(await releaseBuild(release), 'cli/flotilla.cjs');
-        const Client = await releasedClient(release);
-        await versionActive(node, SUPPORTED_VERSIONS.highest);
-        await using admin = new Client({ hosts: node.address, ...asAdmin });
-        const { secret } = await admin.access.createKey('app', [
-          { actions: ['read', 'append', 'consume'], namespaces: ['/app/**'] },
-        ]);
-        const asApp = isSecure ? { ca, apiKey: secret } : {};
+for (const isSecure of [false, true])
+  test(
+    `the last release backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,
+    withEmbeddedCluster({ nodes: 1, isSecure, args: ARGS }, async (cluster) => {
+      const node = cluster.node(1);
+      const cwd = dirname(cluster.dataDir);
+      const ca = isSecure ? cluster.key.ca : undefined;
+      const asAdmin = isSecure ? { ca, identity: cluster.key.identity } : {};
+      const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
+      const Client = await releasedClient(LAST_RELEASE);
+      await versionActive(node, SUPPORTED_VERSIONS.highest);
+      await using admin = new Client({ hosts: node.address, ...asAdmin });
+      const { secret } = await admin.access.createKey('app', [
+        { actions: ['read', 'append', 'consume'], namespaces: ['/app/**'] },
+      ]);
+      const asApp = isSecure ? { ca, apiKey: secret } : {};
 
-        const backUp = () => {
-          const key = isSecure ? ['--cluster-key', cluster.key.path] : [];
-          const args = [program, 'backup', '--all', 'backup', '-H', node.address, ...key];
-          return new CommandProcess(process.execPath, args, { cwd }).result();
-        };
-        const post = async (stream: string, key: string): Promise<boolean> => {
-          const authorization = isSecure ? { authorization: `Bearer ${secret}` } : {};
-          const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...authorization };
-          const target = { host: '127.0.0.1', port: node.port + 1000, path: `/v1/streams/${stream}/events` };
-          const request = (isSecure ? https : http).request({
-            ...target,
-            method: 'POST',
-            headers,
-            ca,
-            servername: NODE_NAME,
-            agent: false,
-          });
-          const [response] = await once(request.end('[{"namespace":"/app/http"}]'), 'response');
-          const { statusCode } = response.resume();
-          // A new or restored stream is briefly not ready.
-          assert.ok(statusCode < 300 || statusCode === 503, `status ${statusCode}`);
-          return statusCode < 300;
-        };
-        const use = async (stream: string, name: string): Promise<void> => {
-          await using app = new Client({ hosts: node.address, stream, ...asApp });
-          await using manager = new Client({ hosts: node.address, stream, ...asAdmin });
-          await until('the append is accepted', () => post(stream, name));
-          await manager.webhook(name).create({ url: 'http://127.0.0.1:1/', glob: '/none' });
-          await useGroup(app, name);
-          if ('recurring' in manager) await useImportAndSchedule(manager, name);
-          if (!hasSnapshots) return;
-          await useProjection(app, name);
-          await until('a load starts from the snapshot', async () => (await replayed(app, name)) === 0);
-        };
+      const backUp = () => {
+        const key = isSecure ? ['--cluster-key', cluster.key.path] : [];
+        const args = [program, 'backup', '--all', 'backup', '-H', node.address, ...key];
+        return new CommandProcess(process.execPath, args, { cwd }).result();
+      };
+      const post = async (stream: string, key: string): Promise<boolean> => {
+        const authorization = isSecure ? { authorization: `Bearer ${secret}` } : {};
+        const headers = { 'content-type': 'application/json', 'idempotency-key': key, ...authorization };
+        const target = { host: '127.0.0.1', port: node.port + 1000, path: `/v1/streams/${stream}/events` };
+        const request = (isSecure ? https : http).request({
+          ...target,
+          method: 'POST',
+          headers,
+          ca,
+          servername: NODE_NAME,
+          agent: false,
+        });
+        const [response] = await once(request.end('[{"namespace":"/app/http"}]'), 'response');
+        const { statusCode } = response.resume();
+        // A new or restored stream is briefly not ready.
+        assert.ok(statusCode < 300 || statusCode === 503, `status ${statusCode}`);
+        return statusCode < 300;
+      };
+      const use = async (stream: string, name: string): Promise<void> => {
+        await using app = new Client({ hosts: node.address, stream, ...asApp });
+        await using manager = new Client({ hosts: node.address, stream, ...asAdmin });
+        await until('the append is accepted', () => post(stream, name));
+        await manager.webhook(name).create({ url: 'http://127.0.0.1:1/', glob: '/none' });
+        await useGroup(app, name);
+        await useImportAndSchedule(manager, name);
+        await useProjection(app, name);
+        await until('a load starts from the snapshot', async () => (await replayed(app, name)) === 0);
+      };
 
-        // The first backup of `trimmed` gets the early state in a checkpoint instead of in records.
-        for (const stream of STREAMS) {
-          await admin.createStream(stream);
-          await use(stream, 'early');
-        }
-        await trim(cluster.client({ ...asAdmin, stream: 'trimmed' }));
-        for (const name of ['first', 'incremental']) {
-          for (const stream of STREAMS) await use(stream, name);
-          const { code, stdout, stderr } = await backUp();
-          assert.equal(code, 0, stdout + stderr);
-        }
-
-        for (const stream of STREAMS) {
-          const client = cluster.client({ ...asAdmin, stream });
-          const copy = `${stream}-copy`;
-          const folder = `${stream}@${(await client.stream()).incarnation.slice(0, 8)}`;
-          await restoreInto({ client, backupDirectory: join(cwd, 'backup', folder), stream: copy });
-          for (const key of ['early', 'incremental']) await until('the retry is accepted', () => post(copy, key));
-          assert.deepEqual(await contentsOf(cluster.client({ ...asAdmin, stream: copy })), await contentsOf(client));
-          if (hasSnapshots) await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
-        }
-
-        if (release !== '9d5ed7a') return;
-        await cluster.client({ ...asAdmin, stream: 'whole' }).discardSnapshots();
+      // The first backup of `trimmed` gets the early state in a checkpoint instead of in records.
+      for (const stream of STREAMS) {
+        await admin.createStream(stream);
+        await use(stream, 'early');
+      }
+      await trim(cluster.client({ ...asAdmin, stream: 'trimmed' }));
+      for (const name of ['first', 'incremental']) {
+        for (const stream of STREAMS) await use(stream, name);
         const { code, stdout, stderr } = await backUp();
-        assert.equal(code, 1);
-        assert.match(stdout + stderr, /upgrade the program that takes the backup/);
-      }),
-    );
+        assert.equal(code, 0, stdout + stderr);
+      }
+
+      for (const stream of STREAMS) {
+        const client = cluster.client({ ...asAdmin, stream });
+        const copy = `${stream}-copy`;
+        const folder = `${stream}@${(await client.stream()).incarnation.slice(0, 8)}`;
+        await restoreInto({ client, backupDirectory: join(cwd, 'backup', folder), stream: copy });
+        for (const key of ['early', 'incremental']) await until('the retry is accepted', () => post(copy, key));
+        assert.deepEqual(await contentsOf(cluster.client({ ...asAdmin, stream: copy })), await contentsOf(client));
+        await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
+      }
+    }),
+  );
 
 async function useGroup(client: FlotillaClient, name: string): Promise<void> {
   const namespace = `/app/${name}`;

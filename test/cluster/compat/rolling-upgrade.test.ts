@@ -1,9 +1,129 @@
+/** Relayed calls have no schema, so only running both builds together shows that they still understand each other. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION_7 } from '../../../src/base/index.js';
-import { LAST_RELEASE } from './release-build.js';
-import { rollingUpgradeFrom } from './rolling-upgrade.js';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { listBackupHistories, verifyBackupHistory } from '../../../src/offline/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { ROOT } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+import { relayEveryCall } from './calls/cluster.js';
+import { LAST_RELEASE, releaseBuild, releasedClientModule } from './release-build.js';
+
+/** The highest cluster version of the last release, and the number of relayed calls that it defines. */
+const RELEASED = { version: 8, callCount: 118 };
+const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
+
+/** Selects the build for the node's next start, and clears its trace. */
+function install(node: ClusterNode, root: string): void {
+  node.program = [fileURLToPath(new URL('traced-node.mjs', import.meta.url))];
+  node.environment = { ...node.environment, TRACED_ROOT: root, TRACE_PATH: `${node.logPath}.trace` };
+  writeFileSync(`${node.logPath}.trace`, '');
+}
+
+/** Returns the values of one kind of line in the node's trace; see traced-node.mjs. */
+function traced(node: ClusterNode, kind: 'defines' | 'healthy' | number): string[] {
+  return readFileSync(`${node.logPath}.trace`, 'utf8').match(new RegExp(`(?<=^${kind} ).*`, 'gm')) ?? [];
+}
+
+/** No client can trigger this call. A node makes it only if its own disk hangs. */
+async function checkDiskOf(peer: ClusterNode, caller: ClusterNode): Promise<void> {
+  process.kill(caller.pid, 'SIGUSR2');
+  await until('the peer reports a healthy disk', () => traced(caller, 'healthy').includes(String(peer.actor)));
+}
+
+function pinnedClient(Client: typeof FlotillaClient, { address }: ClusterNode, stream: string): FlotillaClient {
+  const client = new Client({ hosts: address, stream, followLeader: false });
+  // No option keeps a client from switching to another member, which would bypass the relay.
+  Object.assign(Reflect.get(client, 'context').hosts, { learn: () => undefined, prefer: () => undefined });
+  return client;
+}
 
 test(
-  'a cluster of the last release is upgraded node by node under load, with a rollback',
-  rollingUpgradeFrom({ release: LAST_RELEASE, version: VERSION_7, callCount: 112 }),
+  'a cluster of the last release is upgraded node by node under load, and rolled back',
+  withCluster({ args: ARGS }, async (cluster, context) => {
+    const { version, callCount } = RELEASED;
+    const released = await releaseBuild(LAST_RELEASE);
+    const { FlotillaClient: ReleasedClient, defineEvents } = await releasedClientModule(LAST_RELEASE);
+    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const hosts = [first, second, third].map(({ address }) => address);
+    // Only the first node uploads, so it must relay the uploader's calls, and both builds continue one history.
+    const url = pathToFileURL(join(dirname(cluster.dataDir), 'bucket')).href;
+    first.environment = { FLOTILLA_SERVER_BACKUP_URL: url, FLOTILLA_SERVER_BACKUP_INTERVAL: '1s' };
+    for (const node of cluster.nodes) install(node, released);
+    await cluster.start();
+
+    await using oldClient = new ReleasedClient({ hosts });
+    const loads = Object.entries({ old: oldClient, new: cluster.client() }).map(
+      ([name, client]) => new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
+    );
+    const progress = () => Promise.all(loads.map((load) => load.progress(20)));
+    const activeVersions = () =>
+      Promise.all(cluster.running.map(async (node) => (await node.clusterStatus()).activeVersion));
+    const isActive = async (wanted: number) => (await activeVersions()).every((active) => active === wanted);
+    const restart = async (node: ClusterNode, root: string): Promise<void> => {
+      assert.deepEqual(await activeVersions(), [version, version, version]);
+      const check = await cluster.command(node, ['cluster', 'safe-to-stop', String(node.actor), '--wait', '50s']);
+      assert.equal(check.code, 0, check.stdout + check.stderr);
+      assert.equal((await node.kill('SIGTERM')).code, 0);
+      install(node, root);
+      node.start();
+      await cluster.ready();
+      await progress();
+      assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_new_beginnings_total 0$/m);
+    };
+    /** Returns the calls that the first and the second node have answered for each other. */
+    const relay = async (): Promise<[byFirst: string[], bySecond: string[]]> => {
+      const connect = (stream: string): FlotillaClient => pinnedClient(ReleasedClient, first, stream);
+      await relayEveryCall({ caller: first, leader: second, bystander: third, connect, defineEvents });
+      await checkDiskOf(second, first);
+      return [traced(first, second.actor), traced(second, first.actor)];
+    };
+
+    try {
+      await progress();
+      await until('the release has activated its version', () => isActive(version));
+      await restart(first, ROOT);
+      // The list comes from the release's own registry, so no call can be overlooked.
+      const calls = traced(second, 'defines');
+      assert.equal(calls.length, callCount);
+      const [byNewCaller, byOldLeader] = await relay();
+
+      await cluster.client().transferLeadership(first.actor);
+      await restart(second, ROOT);
+      await restart(first, released);
+      const [byOldCaller, byNewLeader] = await relay();
+      const unused = (...answered: string[][]): string[] => calls.filter((name) => !answered.flat().includes(name));
+      assert.deepEqual(
+        { old: unused(byOldLeader, byOldCaller), new: unused(byNewLeader, byNewCaller) },
+        { old: [], new: [] },
+      );
+      await restart(third, ROOT);
+      await restart(first, ROOT);
+      // A release without a new cluster version can be rolled back even after the last node.
+      for (const node of cluster.nodes) await restart(node, released);
+    } finally {
+      await Promise.all(loads.map((load) => load.stop()));
+    }
+    const events = await cluster.equalDumps();
+    context.diagnostic(`${events.length} events were appended during the upgrade`);
+    for (const load of loads) {
+      load.verify(events);
+      assert.deepEqual([...load.refused, ...load.unknown], []);
+    }
+    const { nextCounter } = await oldClient.stream();
+    await until('all events are uploaded', async () =>
+      (await oldClient.backupStatus()).streams.some(
+        ({ stream, lastCounter }) => stream === 'default' && lastCounter === nextCounter - 1,
+      ),
+    );
+    await first.kill('SIGTERM');
+    assert.equal((await listBackupHistories({ url })).length, 1);
+    assert.deepEqual((await verifyBackupHistory({ url })).damages, []);
+  }),
 );

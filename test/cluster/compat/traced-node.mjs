@@ -16,10 +16,8 @@ const files = readdirSync(dist, { recursive: true });
 const find = (name) => files.find((path) => basename(path) === name);
 
 const { RelayedCalls } = await load(find('relayed-calls.js'));
-// Releases up to 0.2.0 call this method `answerTo`.
-const method = 'register' in RelayedCalls.prototype ? 'register' : 'answerTo';
-const register = RelayedCalls.prototype[method];
-RelayedCalls.prototype[method] = function (name, answer) {
+const { register } = RelayedCalls.prototype;
+RelayedCalls.prototype.register = function (name, answer) {
   trace(`defines ${name}`);
   register.call(this, name, (caller, relay) => {
     const send = relay.send.bind(relay);
@@ -35,8 +33,7 @@ RelayedCalls.prototype[method] = function (name, answer) {
   });
 };
 
-// Releases before 0.6.0 do not monitor their disk.
-if (find('disk-failover.js') !== undefined) await traceDiskChecks();
+await traceDiskChecks();
 
 await load('cli/main.js');
 

@@ -81,9 +81,14 @@ test(
     const events = await appliedEvents(cluster);
     await killAll(cluster);
 
-    await start(cluster, 'current', [leader, ...followers.slice(0, 1)]);
+    await launch('current', [leader, ...followers.slice(0, 1)]);
+    await until(
+      'the two nodes elect the one with the later log',
+      async () => (await cluster.leader()) === followers[0],
+    );
+    await launch('current', followers.slice(1));
+    await cluster.ready();
     await assertLeads(cluster, leader, 5);
-    await start(cluster, 'current', followers.slice(1));
     assert.deepEqual(await appliedEvents(cluster), events);
     await assertMembers(cluster, [1, 2, 3]);
   }),
@@ -105,9 +110,11 @@ test(
     await killAll(cluster);
 
     // The only possible leader is a node that the other voter does not know.
-    await start(cluster, 'current', [lagging, joined]);
+    await launch('current', [lagging, joined]);
+    await until('the joined node leads', async () => (await cluster.leader()) === joined);
+    await launch('current', [absent]);
+    await cluster.ready([lagging, joined, absent]);
     await assertLeads(cluster, lagging, 4);
-    await start(cluster, 'current', [absent]);
     await launch('current', [removed]);
     await until('it reports its removal', async () => /was removed/.test(String((await removed.readiness())?.reasons)));
     await removed.kill();
@@ -117,7 +124,7 @@ test(
 );
 
 test(
-  'a compacted log is replicated to a new member, and from there to a member that is upgraded late',
+  'a compacted log is replicated to a member that lagged before the migration, and to a new one',
   withCluster({ nodes: 4, args: ['--segment-bytes', '1MiB'] }, async (cluster) => {
     const [late, added] = [cluster.node(3), cluster.node(4)];
     await found(cluster);
@@ -131,11 +138,10 @@ test(
     const events = await appliedEvents(cluster);
     await killAll(cluster);
 
-    await start(cluster, 'current', cluster.nodes.slice(0, 2));
+    await start(cluster, 'current', cluster.nodes.slice(0, 3));
+    await assertLeads(cluster, late, 18);
     await start(cluster, 'current', [added]);
     await assertLeads(cluster, added, 18);
-    await start(cluster, 'current', [late]);
-    await assertLeads(cluster, late, 18);
     await killAll(cluster);
     await start(cluster, 'current');
     assert.deepEqual(await appliedEvents(cluster), events);

@@ -11,7 +11,7 @@ import { ClusterNode } from '../../support/processes/cluster-node.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
 import { toArray } from '../../support/to-array.js';
-import { releaseBuild } from '../compat/release-build.js';
+import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
 import { start, versionActive } from './releases.js';
 
 const PAGE = 'operations/upgrading.md';
@@ -23,53 +23,52 @@ test('the manual states the cluster version of this release', () => {
   assert.ok(text.includes(row), `${PAGE} lacks the row ${row}; also review its section "Roll back"`);
 });
 
-for (const release of ['1e824f7', 'd3fca2f', '68dee4a', '5289e1b'] as const)
-  test(
-    `a rollback to a backup of ${release} keeps a later CloudEvent and a later erasure`,
-    withCluster({ nodes: 1 }, async (cluster) => {
-      const [node, cwd, port] = [cluster.node(1), dirname(cluster.dataDir), await freePort()];
-      const paths = { dataDir: join(cwd, 'restored'), logPath: join(cwd, 'restored.log') };
-      const restored = new ClusterNode({ actor: 1, port, peers: [], args: [], ...paths });
-      const program = join(await releaseBuild(release), 'cli/flotilla.cjs');
-      const env = { NODE: process.execPath, PROGRAM: program, UPGRADED: node.address, RESTORED: restored.address };
-      const run = async (lines: string): Promise<string> => {
-        const script = `flotilla() { "$NODE" "$PROGRAM" "$@"; }\n${lines}`;
-        const { code, stdout, stderr } = await new CommandProcess('/bin/sh', ['-ec', script], { cwd, env }).result();
-        assert.equal(code, 0, stderr);
-        return stdout;
-      };
-      const block = (command: string): string =>
-        blocksOf(PAGE, node).find(({ text }) => text.includes(`flotilla ${command}`))?.text ?? assert.fail(command);
+test(
+  'a rollback to a backup of the last release keeps a later CloudEvent and a later erasure',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const [node, cwd, port] = [cluster.node(1), dirname(cluster.dataDir), await freePort()];
+    const paths = { dataDir: join(cwd, 'restored'), logPath: join(cwd, 'restored.log') };
+    const restored = new ClusterNode({ actor: 1, port, peers: [], args: [], ...paths });
+    const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
+    const env = { NODE: process.execPath, PROGRAM: program, UPGRADED: node.address, RESTORED: restored.address };
+    const run = async (lines: string): Promise<string> => {
+      const script = `flotilla() { "$NODE" "$PROGRAM" "$@"; }\n${lines}`;
+      const { code, stdout, stderr } = await new CommandProcess('/bin/sh', ['-ec', script], { cwd, env }).result();
+      assert.equal(code, 0, stderr);
+      return stdout;
+    };
+    const block = (command: string): string =>
+      blocksOf(PAGE, node).find(({ text }) => text.includes(`flotilla ${command}`))?.text ?? assert.fail(command);
 
-      await start(cluster, release);
-      await cluster.client().append([{ namespace: '/before' }, { namespace: '/erased' }]);
-      await run('flotilla backup backup -H "$UPGRADED"');
-      await node.kill('SIGTERM');
-      await start(cluster, 'current');
-      await versionActive(node, SUPPORTED_VERSIONS.highest);
-      await cluster.client().erase({ glob: '/erased' });
-      const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/cloudevents+json' },
-        body: JSON.stringify({ specversion: '1.0', id: 'a1', source: '/after', type: 'placed', time: TIME }),
-      });
-      assert.ok(response.ok, await response.text());
+    await start(cluster, LAST_RELEASE);
+    await cluster.client().append([{ namespace: '/before' }, { namespace: '/erased' }]);
+    await run('flotilla backup backup -H "$UPGRADED"');
+    await node.kill('SIGTERM');
+    await start(cluster, 'current');
+    await versionActive(node, SUPPORTED_VERSIONS.highest);
+    await cluster.client().erase({ glob: '/erased' });
+    const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/cloudevents+json' },
+      body: JSON.stringify({ specversion: '1.0', id: 'a1', source: '/after', type: 'placed', time: TIME }),
+    });
+    assert.ok(response.ok, await response.text());
 
-      await run(block('restore'));
-      try {
-        await start(cluster, release, [restored]);
-        const { id } = JSON.parse(await run(block('consume')));
-        await run(`LAST_ID=${id}\n${block('import')}`);
-        const events = await toArray(cluster.client({ hosts: restored.address }).read());
-        assert.deepEqual(
-          events.map((event) => [event.namespace, event.metadata.get('ce-time')]),
-          [
-            ['/before', undefined],
-            ['/after', TIME],
-          ],
-        );
-      } finally {
-        await restored.close();
-      }
-    }),
-  );
+    await run(block('restore'));
+    try {
+      await start(cluster, LAST_RELEASE, [restored]);
+      const { id } = JSON.parse(await run(block('consume')));
+      await run(`LAST_ID=${id}\n${block('import')}`);
+      const events = await toArray(cluster.client({ hosts: restored.address }).read());
+      assert.deepEqual(
+        events.map((event) => [event.namespace, event.metadata.get('ce-time')]),
+        [
+          ['/before', undefined],
+          ['/after', TIME],
+        ],
+      );
+    } finally {
+      await restored.close();
+    }
+  }),
+);

@@ -78,7 +78,7 @@ export interface CommandProgram {
   readonly variables: readonly string[];
 }
 
-export function variableOf(option: string): string {
+function variableOf(option: string): string {
   return `FLOTILLA_CLIENT_${option.toUpperCase().replaceAll('-', '_')}`;
 }
 

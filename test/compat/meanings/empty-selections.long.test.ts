@@ -1,22 +1,22 @@
 /** Passes every form of empty selection to every call that takes one, which random programs would take long to do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LAST_RELEASE } from '../../cluster/compat/release-build.js';
 import { literal } from './draws.js';
-import { RELEASES, UPGRADE_VARIABLES } from './known-differences.js';
 import { type Outcome, outcomesOf } from './outcomes.js';
 
-const termsWith = (glob: string, type: string, subtree: string): object[] => [
+const termsWith = (glob: string, subtree: string): object[] => [
   {},
   { [glob]: ['/a'] },
   { [glob]: [] },
   { [glob]: undefined },
-  { [type]: [] },
+  { types: [] },
   { [subtree]: [] },
-  { [glob]: [], [type]: [] },
+  { [glob]: [], types: [] },
   { [glob]: [], tags: ['t'] },
   { [glob]: [], [subtree]: ['/a'] },
-  { [glob]: ['/a'], [type]: [] },
-  { [glob]: [], [type]: [], exclude: [], where: [], ignoreCase: false },
+  { [glob]: ['/a'], types: [] },
+  { [glob]: [], types: [], exclude: [], where: [], ignoreCase: false },
 ];
 
 const OF_BOTH_CLIENTS = [
@@ -48,8 +48,8 @@ const OF_HTTP = [
 ];
 
 const programs = [
-  ...OF_CLIENT.flatMap((call) => termsWith('glob', 'type', 'subtree').map((terms) => ({ call, terms }))),
-  ...OF_HTTP.flatMap((call) => termsWith('globs', 'types', 'subtrees').map((terms) => ({ call, terms }))),
+  ...OF_CLIENT.flatMap((call) => termsWith('glob', 'subtree').map((terms) => ({ call, terms }))),
+  ...OF_HTTP.flatMap((call) => termsWith('globs', 'subtrees').map((terms) => ({ call, terms }))),
 ].map(({ call, terms }) => ({
   call,
   label: `${call} with ${literal(terms)}`,
@@ -63,15 +63,11 @@ await ${call};`,
 const resultsOf = (outcomes: Outcome[]): string[] =>
   outcomes.map(({ observed }, at) => `${programs[at]?.label}: ${observed['error'] ?? 'accepted'}`);
 
-for (const release of ['0.4.0', '0.6.0'] as const)
-  test(`a program of ${release} has the same empty selections refused after its upgrade`, async () => {
-    const [before, after] = await Promise.all([
-      outcomesOf(programs, RELEASES[release]),
-      outcomesOf(programs, undefined, UPGRADE_VARIABLES[release]),
-    ]);
-    const expected = new Set(resultsOf(before));
-    const changed = resultsOf(after).filter((result) => !expected.has(result));
-    assert.deepEqual(changed, []);
-    const working = programs.filter((_, at) => !after[at]?.observed['error']).map(({ call }) => call);
-    assert.deepEqual(new Set(working), new Set([...OF_CLIENT, ...OF_HTTP]));
-  });
+test('the same empty selections are refused as in the last release', async () => {
+  const [before, after] = await Promise.all([outcomesOf(programs, LAST_RELEASE), outcomesOf(programs)]);
+  const expected = new Set(resultsOf(before));
+  const changed = resultsOf(after).filter((result) => !expected.has(result));
+  assert.deepEqual(changed, []);
+  const working = programs.filter((_, at) => !after[at]?.observed['error']).map(({ call }) => call);
+  assert.deepEqual(new Set(working), new Set([...OF_CLIENT, ...OF_HTTP]));
+});

@@ -21,18 +21,14 @@ export interface Outcome {
 }
 
 /** Runs the programs in one process, with a release or else with the current code. */
-export async function outcomesOf(
-  programs: readonly Pick<Program, 'source'>[],
-  release?: string,
-  variables: object = {},
-): Promise<Outcome[]> {
+export async function outcomesOf(programs: readonly Pick<Program, 'source'>[], release?: string): Promise<Outcome[]> {
   const modules = release === undefined ? [] : [pathToFileURL(join(await releaseBuild(release), 'dist')).href];
   const cwd = await mkdtemp(join(scratchRoot(), 'meanings-'));
   try {
     await writeFile(join(cwd, 'sources.json'), JSON.stringify(programs.map(({ source }) => source)));
     const args = [...programArguments(RUNNER), String(await freePort()), ...modules];
     // The commands must not see the developer's variables or contexts.
-    const env = { XDG_CONFIG_HOME: cwd, ...variables };
+    const env = { XDG_CONFIG_HOME: cwd };
     // In so short a run, the optimizing compiler costs more CPU time than it saves.
     const child = spawn(process.execPath, ['--no-opt', ...args], { cwd, env, stdio: ['ignore', 'ignore', 'pipe'] });
     const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')]);

@@ -19,13 +19,10 @@ const [httpPort, modules = '../../..'] = process.argv.slice(2);
 const { open }: typeof nodes = await import(`${modules}/src/node/index.js`);
 const { defineEvents }: typeof clients = await import(`${modules}/src/client/index.js`);
 const { runCommandLine }: typeof commandLine = await import(`${modules}/cli/command-line.js`);
-// Releases up to 0.6.0 have this module directly in the client's folder.
-const { EmittedWarnings }: Partial<typeof clientWarnings> = await import(
-  `${modules}/src/client/options/warnings.js`
-).catch(() => import(`${modules}/src/client/warnings.js`));
+const { EmittedWarnings }: typeof clientWarnings = await import(`${modules}/src/client/options/warnings.js`);
 
 // Each program must get the warnings that it would get in its own process.
-if (EmittedWarnings !== undefined) EmittedWarnings.prototype.add = () => true;
+EmittedWarnings.prototype.add = () => true;
 let messages: string[] = [];
 process.emitWarning = (message, options) => {
   messages.push(`${Reflect.get(new Object(options), 'code') ?? 'warning'}: ${message}`);

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { importBuilt } from '../../../scripts/compat/cli-flags.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { open } from '../../../src/node/index.js';
+import { textsOf } from '../../support/in-memory.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { releaseBuild, releasedClient } from '../compat/release-build.js';
+import { versionActive } from './releases.js';
+
+const pay = (client: FlotillaClient, key: string) =>
+  client.append([{ namespace: '/payments', data: key }], { idempotencyKey: key });
+
+test(
+  'every caller without an account finds the idempotency keys that 0.4.0 stored for any of them',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const released = await importBuilt<{ open: typeof open }>(await releaseBuild('d3fca2f'), 'src/node/index.js');
+    const node = cluster.node(1);
+    const options = { dataDir: cluster.dataDir, port: node.port };
+    const ids = new Map<string, string>();
+    {
+      await using old = await released.open(options);
+      await using remote = new (await releasedClient('d3fca2f'))({ hosts: node.address });
+      await versionActive(node, 6);
+      for (const [key, client] of Object.entries({ embedded: old.client, remote }))
+        ids.set(key, (await pay(client, key)).id);
+    }
+    await using upgraded = await open(options);
+    for (const client of [upgraded.client, cluster.client()])
+      for (const [key, id] of ids) assert.equal((await pay(client, key)).id, id);
+    assert.deepEqual(await textsOf(upgraded.client.read()), [...ids.keys()]);
+  }),
+);

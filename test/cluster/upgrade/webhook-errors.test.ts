@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { importBuilt } from '../../../scripts/compat/cli-flags.js';
+import { open } from '../../../src/node/index.js';
+import { backUp, restoreInto } from '../../../src/offline/index.js';
+import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.js';
+import { Receiver } from '../../support/clients/receiver.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { releaseBuild } from '../compat/release-build.js';
+import { versionActive } from './releases.js';
+
+test(
+  'after the upgrade, an erasure removes the targets of redirects that 0.4.0 stored',
+  withCluster({ nodes: 2 }, async (cluster, context) => {
+    const { dataDir, nodes } = cluster;
+    const ann = new Person();
+    const location = `/people/${ann.fields.data}`;
+    const receiver = await Receiver.start(() => (response) => response.writeHead(303, { location }).end());
+    context.after(() => receiver.stop());
+    const build = await releaseBuild('d3fca2f');
+    const released = await importBuilt<{ open: typeof open }>(build, 'src/node/index.js');
+    const flags = { 'webhook-allow': '127.0.0.1', 'segment-bytes': '1MiB' };
+    const [first, second] = nodes.map(({ actor, port, peers }) => ({ dataDir, actorId: actor, port, peers, flags }));
+    {
+      await using old = await released.open(first);
+      await using _ = await released.open(second);
+      const hook = old.client.webhook('hook');
+      await old.client.stream();
+      for (const node of nodes) await versionActive(node, 6);
+      await hook.create({ url: receiver.url, maxDeliveries: 1, onUndeliverable: 'pause' });
+      await old.client.produce(ann.event());
+      await until('the webhook has paused', async () => (await hook.info()).paused);
+      await populate(old.client, [], 16);
+      await (await old.client.erase(ann.selector)).purged();
+    }
+    for (const { actor } of nodes) await assertStored(join(dataDir, `node-${actor}`), [location]);
+
+    await using upgraded = await open(first);
+    await using _ = await open(second);
+    const { client } = upgraded;
+    const hook = client.webhook('hook');
+    const stateOn = async (actor: number) => {
+      await client.transferLeadership(actor);
+      return { pausedFor: (await hook.info()).pausedFor, attempts: await hook.attempts() };
+    };
+    await (await client.erase(ann.selector)).purged();
+    const state = await stateOn(first.actorId);
+    assert.deepEqual(await stateOn(second.actorId), state);
+    assert.deepEqual([state.pausedFor !== '', state.attempts.map(({ status }) => status)], [true, [303]]);
+    assert.equal(mentions(JSON.stringify(state), ann), false);
+    await assertGone(dataDir, ann.markers);
+
+    const directory = join(dataDir, '..', 'backup');
+    await backUp({ client, stream: 'default', directory });
+    await restoreInto({ client, backupDirectory: directory, stream: 'copy' });
+    assert.deepEqual(await cluster.client({ stream: 'copy' }).webhook('hook').attempts(), state.attempts);
+  }),
+);
