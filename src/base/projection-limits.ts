@@ -33,8 +33,6 @@ export const PROJECTION_LIMITS = {
   checkpointDelayMsMax: 400,
   /** How long after a deferred commit the leader expects the next one, if the instance has got further meanwhile. */
   checkpointFollowUpMs: 100,
-  /** How often a shared checkpoint is repeated in a form that releases before 0.4.0 can restore. */
-  checkpointRecordMs: 10_000,
   projectionBatchEvents: 1000,
   projectionBatchEventsMax: 100_000,
   projectionBatchTimeoutMsMax: 86_400_000,

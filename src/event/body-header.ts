@@ -1,5 +1,3 @@
-import { BATCH_HEADER_BYTES, readBatch } from './batch-header.js';
-
 /**
  * The first byte of a batch body is a MessagePack array header. Tags add two columns to the usual ten, occurrence times
  * add those and two more, and delivery times add one, so this byte shows which of them a body has.
@@ -17,13 +15,4 @@ export function bodyHeaderOf(isTagged: boolean, isScheduled: boolean, isDated = 
   if (isDated) return isScheduled ? BODY_HEADERS.datedAndScheduled : BODY_HEADERS.dated;
   if (isTagged) return isScheduled ? BODY_HEADERS.taggedAndScheduled : BODY_HEADERS.tagged;
   return isScheduled ? BODY_HEADERS.scheduled : BODY_HEADERS.plain;
-}
-
-/** Whether an events record has a batch of events whose body passes the test. */
-export function someBodyIn(payload: Uint8Array, test: (body: Uint8Array) => boolean): boolean {
-  for (let batch = readBatch(payload, 0), offset = 0; batch !== undefined; batch = readBatch(payload, offset)) {
-    if (batch.header.count > 0 && test(batch.body)) return true;
-    offset += BATCH_HEADER_BYTES + batch.header.bodyLength;
-  }
-  return false;
 }

@@ -1,7 +1,7 @@
 /** Tests that through random backups, restores and recoveries, a stream and all reports about it equal a model. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { consecutive, LIMITS, seededRandom, VERSION_5 } from '../../src/base/index.js';
+import { consecutive, LIMITS, seededRandom } from '../../src/base/index.js';
 import { Ancestry } from '../../src/machine/stream/index.js';
 import { InheritedErasures } from '../../src/offline/inherited-erasures.js';
 import { DescendantLog } from '../../src/offline/restore/inheritance.js';
@@ -89,7 +89,10 @@ const { observe } = InheritedErasures.prototype;
 const PLANTED_BUGS: Record<string, (mock: TestContext['mock']) => unknown> = {
   'a restore leaves no gap': (mock) =>
     mock.method(DescendantLog.prototype, 'closingRecords', function (this: DescendantLog, tail: LogTail) {
-      return closingRecords.call(this, tail, VERSION_5);
+      const { ancestry } = this;
+      const records = closingRecords.call(this, tail, []);
+      this.ancestry = ancestry;
+      return records.slice(0, -1);
     }),
   'counts include the gap': (mock) =>
     mock.method(Ancestry.prototype, 'count', (first: number, last: number) => Math.max(0, last - first + 1)),

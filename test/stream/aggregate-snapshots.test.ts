@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { present, VERSION_5 } from '../../src/base/index.js';
-import {
-  type AggregateSnapshot,
-  type StreamSettings,
-  snapshotCommand,
-  versionRequiredByState,
-} from '../../src/machine/stream/index.js';
+import { present } from '../../src/base/index.js';
+import { type AggregateSnapshot, type StreamSettings, snapshotCommand } from '../../src/machine/stream/index.js';
 import type { SaveOutcome, Stream } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
@@ -89,7 +84,6 @@ test('index copies of small snapshots count toward the limit, and retention free
   };
   assert.equal(await fillUp(), 101);
   assert.equal(harness.stream.state.snapshotLedger?.ranges.length, 64);
-  assert.equal(versionRequiredByState(harness.stream.state), VERSION_5);
   await harness.run(harness.stream.changeSettings({ maxEvents: 52 }));
   await harness.cluster.advanceUntil('50 events are removed', 5000, () => harness.stream.first.firstCounter === 51);
   await harness.run(harness.stream.changeSettings({ maxEvents: -1 }));

@@ -3,12 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
 import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.js';
-import {
-  type GroupSettings,
-  StreamMachine,
-  versionRequiredByRecord,
-  versionRequiredByState,
-} from '../../src/machine/stream/index.js';
+import { type GroupSettings, StreamMachine } from '../../src/machine/stream/index.js';
 import { type Stream, UNSLICED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
@@ -249,8 +244,6 @@ test('large events are released in order, in records of limited size', async () 
     ({ firstCounter }) => firstCounter > 12,
   );
   assert.ok(releases.every(({ eventCount }) => eventCount <= 3));
-  assert.ok(releases.every((record) => versionRequiredByRecord(record) === 4));
-  assert.equal(versionRequiredByState(harness.stream.state), 4);
   assert.deepEqual(counters(await harness.consume('g')), inDueOrder(stored));
 });
 

@@ -6,7 +6,6 @@ import fc from 'fast-check';
 import { pack, unpack } from 'msgpackr';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { isCompressed, plainLengthOf, savedBytesIn } from '../../src/event/index.js';
-import { versionRequiredByRecord } from '../../src/machine/stream/index.js';
 import { compressBlock } from '../../src/wire/batch/block-codec.js';
 import { BLOCK_BYTES } from '../../src/wire/batch/data-blocks.js';
 import {
@@ -127,10 +126,4 @@ test('a flipped bit is rejected unless the events stay the same', () => {
     }
     assert.deepEqual(decompressBody(changed), PLAIN);
   }
-});
-
-test('a backup with a compressed batch needs version 4', () => {
-  const needs = (packed: PackedBody) =>
-    versionRequiredByRecord({ kind: 'events', payload: storedBatch(packed).bytes }) === 4;
-  assert.deepEqual([PLAIN, compressBody(PLAIN)].map(needs), [false, true]);
 });

@@ -54,7 +54,7 @@ export interface StreamState {
   readonly incarnation: string;
   /** Oldest first, and never empty. */
   readonly runs: readonly Run[];
-  /** The lowest cluster version that can apply the records. */
+  /** A cluster version that can apply the records. */
   readonly version: number;
   /** Where a purge finds the tags that were added to events. */
   readonly links?: readonly LinkExtent[];

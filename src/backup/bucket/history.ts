@@ -1,6 +1,5 @@
 import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
 import { Ancestry, type RecurringErasure } from '../../machine/stream/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
 import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../wire/index.js';
 import type { BackedUpRun, BackedUpStream } from '../model/backed-up-stream.js';
@@ -71,8 +70,6 @@ interface BackedUpErasure {
 export interface BucketRun extends BackedUpRun {
   readonly bytes: number;
   readonly files: number;
-  /** The lowest cluster version that supports the data. */
-  readonly version: number;
 }
 
 interface HistoryContents {
@@ -286,7 +283,7 @@ export class History {
     };
   }
 
-  private runOf({ incarnation, version }: StreamState, run: Run): BucketRun {
+  private runOf({ incarnation, links }: StreamState, run: Run): BucketRun {
     const { begin, chunks, lacksErasures } = run;
     const tail = tailOfRun(run);
     return {
@@ -294,8 +291,7 @@ export class History {
       tail,
       bytes: bytesOf(chunks),
       files: chunks.length,
-      version,
-      mayHaveAddedTags: versionHas(version, FEATURES.addedTags),
+      mayHaveAddedTags: links !== undefined,
       lacksErasures,
       checkpoint: () => this.reader.checkpoint(incarnation, begin),
       records: () => this.reader.records(incarnation, { before: begin, tail }),

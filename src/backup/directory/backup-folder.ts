@@ -1,25 +1,19 @@
 import { join, resolve } from 'node:path';
-import { FIRST_VERSION, FlotillaError, finish, VERSION_4 } from '../../base/index.js';
+import { FlotillaError, finish } from '../../base/index.js';
 import { Ancestry, type CounterRange, type LinkExtent } from '../../machine/stream/index.js';
 import { isObjectUrl } from '../../objects/index.js';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
 import {
   type Disk,
-  guardedVersionOf,
+  guardedFor,
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import {
-  CHECKPOINT_FORMATS,
-  type Checkpoint,
-  decodeCheckpoint,
-  type LogRecord,
-  type LogTail,
-  sha256Hex,
-} from '../../wire/index.js';
+import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../wire/index.js';
 import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.js';
+import { BACKUP_VERSION } from '../model/backup-version.js';
 import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.js';
 
 const MANIFEST = 'manifest';
@@ -141,10 +135,14 @@ export class BackupFolder implements BackedUpRun, StreamIdentity {
     throw new FlotillaError('INVALID_ARGUMENT', `${this.path} is not a backup: the file "${MANIFEST}" is missing`);
   }
 
-  /** Durably replaces the manifest. The files that it lists must already be durable. */
+  /**
+   * Durably replaces the manifest. The files that it lists must already be durable. The format of an older manifest is
+   * raised in the same step, so its release cannot open the files that were added.
+   */
   async writeManifest(manifest: BackupManifest): Promise<void> {
-    await replaceCheckedFile(this.disk, join(this.path, MANIFEST), manifest);
-    this.current = manifest;
+    const guarded = guardedFor(manifest, BACKUP_VERSION);
+    await replaceCheckedFile(this.disk, join(this.path, MANIFEST), guarded);
+    this.current = guarded;
   }
 
   /** Removes replaced files that are no longer retired, and those that an interrupted backup left behind. */
@@ -174,15 +172,6 @@ export class BackupFolder implements BackedUpRun, StreamIdentity {
     if (decoded.before.index !== begin.index || decoded.before.checksum !== begin.checksum)
       throw this.corruptionError(checkpoint, 'it does not match the first record');
     return decoded;
-  }
-
-  /** Returns the lowest cluster version that supports the backup's data. */
-  async requiredVersion(): Promise<number> {
-    const manifest = this.requireManifest();
-    const start = Buffer.from((await this.readWhole(manifest.checkpoint)).subarray(0, 32)).toString();
-    // Release 0.1.0a wrote manifests of format 1.
-    const isLegacy = start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
-    return Math.max(guardedVersionOf(manifest), isLegacy ? VERSION_4 : FIRST_VERSION);
   }
 
   /** Reads and verifies a file's records. The first must continue `before`. */

@@ -1,6 +1,5 @@
 import { join, resolve } from 'node:path';
-import { FIRST_VERSION, invalidArgument, VERSION_4 } from '../../base/index.js';
-import { type Accounts, versionRequiredByAccounts } from '../../machine/cluster/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
 import {
   guardFormatOf,
@@ -11,6 +10,7 @@ import {
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
 import type { CatalogueCopy, CopiedStream } from '../../wire/index.js';
+import { BACKUP_VERSION } from '../model/backup-version.js';
 import { BackupFolder } from './backup-folder.js';
 
 /** Stream names cannot contain `@`. */
@@ -19,7 +19,7 @@ const LOCK = '@lock';
 /** After a gap, a stream continues in a directory with the suffix `.2`, and so on. */
 export const STREAM_FOLDER = /^[\w.-]+@[0-9a-f]{8}(\.\d+)?$/;
 
-/** The index of a cluster backup. Release 0.1.0b reads and writes only `folder` and `replicas` of `streams`. */
+/** The index of a cluster backup. Release 0.1.0b wrote only `folder` and `replicas` of `streams`. */
 export interface BackupList {
   readonly streams: readonly ListedStream[];
   /** Streams that existed, but have no backup. */
@@ -78,11 +78,7 @@ export function readBackupList(directory: string): Promise<BackupList | undefine
 }
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
-  const version = list.accounts === undefined ? FIRST_VERSION : versionRequiredByAccounts(list.accounts as Accounts);
-  // Release 0.2.0 reads only format 1 of this file. Format 1 is safe for version 4 accounts, because 0.1.0b restores
-  // no accounts.
-  const format = guardFormatOf(version > VERSION_4 ? version : FIRST_VERSION);
-  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format });
+  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format: guardFormatOf(BACKUP_VERSION) });
 }
 
 /** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */

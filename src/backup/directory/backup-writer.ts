@@ -1,7 +1,7 @@
 import { basename, join } from 'node:path';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { Ancestry, withLinkExtent } from '../../machine/stream/index.js';
-import { guardedFor, guardFormatOf, replaceFile } from '../../storage/disk/index.js';
+import { replaceFile } from '../../storage/disk/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../wire/index.js';
 import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.js';
 import { planMerges } from '../model/chunks.js';
@@ -56,9 +56,8 @@ export class BackupWriter {
       throw new FlotillaError('INTERNAL', 'cannot start a new backup without an initial checkpoint');
     await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
     const decoded = decodeCheckpoint(checkpoint);
-    const { version, forks } = checkpointNotesOf(decoded);
+    const { forks } = checkpointNotesOf(decoded);
     return new BackupWriter(options, {
-      format: guardFormatOf(version),
       ...subject,
       confirmed: false,
       begin: decoded.before,
@@ -101,10 +100,10 @@ export class BackupWriter {
 
   private async writeChunk(): Promise<void> {
     const { content, notes } = this.builder.take();
-    const { before, tail, version, forks, erasures } = notes;
+    const { before, tail, forks, erasures } = notes;
     const erasure = erasures?.at(-1);
     this.manifest = {
-      ...guardedFor(this.manifest, version),
+      ...this.manifest,
       files: [...this.manifest.files, await this.writeFile(before, tail, content)],
       missed: unexplainedBlanks(this.manifest.missed ?? [], notes),
       ...(erasure && { erasureIndex: erasure.index }),

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, finish, type LogIndex, VERSION_4 } from '../../base/index.js';
+import { finish, type LogIndex } from '../../base/index.js';
 import {
   Ancestry,
   type CounterRange,
@@ -11,17 +11,16 @@ import {
   mergeRanges,
   type RecurringErasure,
   StreamMachine,
-  versionRequiredByRecord,
-  versionRequiredByState,
   without,
 } from '../../machine/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
 import { type Checkpoint, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { BACKUP_VERSION } from './backup-version.js';
 import type { Span } from './chunks.js';
 
 /** What a backup must know about a chunk without reading it again. */
 export interface ChunkNotes extends Span {
-  /** The lowest cluster version that can apply the records. */
+  /** A cluster version that can apply the records. */
   readonly version: number;
   readonly erasures?: readonly NotedErasure[];
   /** The events that arrived as blanks, and the last erasure record for which they were purged. */
@@ -85,6 +84,7 @@ export class ChunkBuilder {
     const notes = {
       before: this.before,
       tail: this.last === undefined ? this.before : tailAfter(this.last),
+      version: BACKUP_VERSION,
       ...rest,
       ...(erasures.length > 0 && { erasures }),
       ...(blanks.length > 0 && { blanks: { ranges: mergeRanges(blanks), purgedBy } }),
@@ -99,7 +99,6 @@ export class ChunkBuilder {
   private note(record: LogRecord): void {
     const { noted } = this;
     const { kind, index, payload, purgedBy = 0 } = record;
-    noted.version = Math.max(noted.version, versionRequiredByRecord(record));
     if (kind === 'erasure') {
       const { id = index, counters, recurring } = decodeErasure(payload);
       noted.erasures.push({ id: String(id), index, ranges: [...counters.ranges()], ...(recurring && { recurring }) });
@@ -119,7 +118,6 @@ export class ChunkBuilder {
 }
 
 interface Noted {
-  version: number;
   erasures: NotedErasure[];
   blanks: CounterRange[];
   purgedBy: number;
@@ -129,7 +127,7 @@ interface Noted {
 }
 
 function noNotes(): Noted {
-  return { version: FIRST_VERSION, erasures: [], blanks: [], purgedBy: 0 };
+  return { erasures: [], blanks: [], purgedBy: 0 };
 }
 
 export interface CheckpointNotes {
@@ -139,10 +137,9 @@ export interface CheckpointNotes {
 }
 
 export function checkpointNotesOf({ state }: Checkpoint): CheckpointNotes {
-  if (isLegacyState(state)) return { version: VERSION_4, erasureIndex: 0, forks: [] };
-  const machine = StreamMachine.decode(state);
-  const { erasureIndex, ancestry } = machine;
-  return { version: versionRequiredByState(machine), erasureIndex, forks: ancestry.counterGaps };
+  if (isLegacyState(state)) return { version: BACKUP_VERSION, erasureIndex: 0, forks: [] };
+  const { erasureIndex, ancestry } = StreamMachine.decode(state);
+  return { version: BACKUP_VERSION, erasureIndex, forks: ancestry.counterGaps };
 }
 
 /**

@@ -52,4 +52,3 @@ export {
   type StreamMove,
   successorsOf,
 } from './placement.js';
-export { versionRequiredByAccounts } from './required-version.js';

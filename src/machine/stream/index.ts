@@ -19,14 +19,13 @@ export * from './erasures.js';
 export { OutdatedGuard } from './guards.js';
 export * from './imports.js';
 export type { BatchBody, KnownBatch } from './known-batches.js';
-export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, marksLegacyRange, rulesAfter } from './legacy/index.js';
+export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter } from './legacy/index.js';
 export * from './log-time.js';
 export * from './producers.js';
 export * from './projections/projections.js';
 export * from './projections/shared-checkpoints.js';
 export * from './recent-events.js';
 export * from './recent-keys.js';
-export * from './required-version.js';
 export * from './schedule/recurring.js';
 export * from './schedule/schedule.js';
 export {

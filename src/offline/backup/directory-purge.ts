@@ -10,8 +10,7 @@ import {
 import { mayHoldErased, purgeCheckpoint, purgingChunk, type Removal, sharedRemoval } from '../../backup/index.js';
 import { CounterSet, finish, logIndex } from '../../base/index.js';
 import type { Erased } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
-import { guardedFor, replaceFile } from '../../storage/disk/index.js';
+import { replaceFile } from '../../storage/disk/index.js';
 import { countBlanks } from '../../stream/index.js';
 import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
 import { erasedBy } from '../erased-data.js';
@@ -114,7 +113,7 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<numbe
   const checkpoint = purgeCheckpoint(original, erased);
   if (checkpoint !== original)
     await folder.writeManifest({
-      ...guardedFor(folder.requireManifest(), FEATURES.erasure.version),
+      ...folder.requireManifest(),
       checkpoint: await write(CHECKPOINT, encodeCheckpoint(checkpoint)),
     });
 
@@ -134,7 +133,7 @@ async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<numbe
       recordsFileName(before.index + 1, tail.index),
       Buffer.concat(purged.map(({ bytes }) => bytes)),
     );
-    const manifest = guardedFor(folder.requireManifest(), FEATURES.erasure.version);
+    const manifest = folder.requireManifest();
     await folder.writeManifest({ ...manifest, files: manifest.files.with(at, { tail, ...stored }) });
     await folder.removeLeftovers();
   }

@@ -13,7 +13,6 @@ import {
   recurringRecordsOf,
   StreamMachine,
 } from '../../machine/stream/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
 import { asRestored, purgeRecord } from '../../stream/index.js';
 import type { Checkpoint, LogRecord, LogTail } from '../../wire/index.js';
 import { ancestryRecord } from '../ancestry-record.js';
@@ -145,15 +144,10 @@ export class DescendantLog {
     return asRestored(purgeRecord(purged, { through: AFTER_ALL_RECORDS, counters: CounterSet.of(copies) }));
   }
 
-  /** Returns the inherited erasures and, if the cluster version allows it, the ancestry record. */
-  closingRecords(
-    tail: LogTail,
-    version: number = FEATURES.ancestry.version,
-    schedules: readonly RecurringSchedule[] = [],
-  ): LogRecord[] {
+  /** Returns the inherited erasures and the ancestry record. */
+  closingRecords(tail: LogTail, schedules: readonly RecurringSchedule[]): LogRecord[] {
     const later = recurringRecordsOf(this.inherited.own.filter(({ index }) => index > tail.index));
     const records = this.erasures.recordsAfter(tail, this.ancestry, { schedules, records: later });
-    if (!versionHas(version, FEATURES.ancestry)) return records;
     // A restore point before an earlier restore cuts off its ancestry record, but that ancestor has these events too.
     const { ancestors, incarnation } = this.inherited;
     const cutOff = ancestors.map((each) => each.incarnation).filter((each) => !this.ancestry.descendsFrom(each));

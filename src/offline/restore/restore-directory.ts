@@ -184,7 +184,6 @@ async function logOf(
   const folder = point === undefined ? newest : selectRun(stream, (await newest.stream()).runs, point, warnings);
   return {
     summary: summaryOf(folder),
-    version: await folder.requiredVersion(),
     pending: await erasedIn(folder, (error) =>
       warnings.tolerate(error, `erased events of stream ${stream} may be restored`),
     ),

@@ -1,8 +1,7 @@
-import { FlotillaError, present } from '../../base/index.js';
+import { present } from '../../base/index.js';
 import type { FlotillaClient } from '../../client/index.js';
 import { countUnusedErasures } from '../../machine/stream/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
-import { checkpointFormatOf, encodeCheckpoint } from '../../wire/index.js';
+import { encodeCheckpoint } from '../../wire/index.js';
 import type { RestoredLog } from './restore.js';
 import { checkRestoreOptions } from './restore-options.js';
 import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.js';
@@ -38,21 +37,13 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
   const log = present(plan.logs[0], 'no stream was selected');
   const restore = await StreamRestore.prepare(log, plan);
   countUnusedErasures([restore.inheritance], erasures);
-  const hasErasures = log.pending !== undefined || erasures.length > 0;
-  const needed = Math.max(log.version, hasErasures ? FEATURES.erasure.version : 0);
-  const checkpoint = encodeCheckpoint(restore.checkpoint, checkpointFormatOf(needed));
+  const checkpoint = encodeCheckpoint(restore.checkpoint);
   let outcome: StreamOutcome | undefined;
-  async function* records(version: number) {
-    outcome = yield* restore.records(version);
+  async function* records() {
+    outcome = yield* restore.records();
     requireEvents([outcome]);
   }
-  const send = (version: number) =>
-    client.restoreLog(stream, { checkpoint, records: () => records(version) }, { replicas });
-  const { incarnation } = await send(FEATURES.ancestry.version).catch((error: unknown) => {
-    const isOlder = error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED';
-    if (!isOlder || versionHas(needed, FEATURES.ancestry)) throw error;
-    return send(needed);
-  });
+  const { incarnation } = await client.restoreLog(stream, { checkpoint, records }, { replicas });
   const sent = present(outcome, 'the restore ended before its last record');
   const restored = { stream, incarnation, ...sent.contents };
   return {

@@ -1,6 +1,6 @@
 import type { ClusterBackupSummary } from '../../backup/directory/index.js';
 import { type BackedUpRun, initialCheckpoint, type Removal } from '../../backup/index.js';
-import { type CounterSet, FIRST_VERSION, FlotillaError, invalidArgument, present } from '../../base/index.js';
+import { type CounterSet, FlotillaError, invalidArgument, present } from '../../base/index.js';
 import type { Erased, ExportedErasure, InitialSettings } from '../../machine/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
 import type { CatalogueCopy, Checkpoint, LogTail } from '../../wire/index.js';
@@ -43,8 +43,6 @@ export interface SourceLog {
   readonly summary: BackupSummary;
   readonly wantedReplicas?: number | undefined;
   readonly initialSettings?: InitialSettings | undefined;
-  /** The lowest cluster version that supports the data. */
-  readonly version: number;
   /** Erasures that are not yet applied to the records. */
   readonly pending?: Erased | undefined;
   /** Erasures whose records are not in this log. */
@@ -118,7 +116,6 @@ export function emptyLog(stream: string): SourceLog {
   const extent = { firstIndex: 1, lastIndex: 0, lastTerm: 0, firstCounter: 1, lastCounter: 0, files: 0, bytes: 0 };
   return {
     summary: { ...origin, ...extent, takenAt: new Date(0).toISOString() },
-    version: FIRST_VERSION,
     checkpoint: async () => initialCheckpoint(unknown),
     async *records() {
       yield [];

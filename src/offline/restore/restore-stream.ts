@@ -1,7 +1,6 @@
 import { invalidArgument, LIMITS, present } from '../../base/index.js';
 import { warnIfRejected } from '../../client/options/index.js';
 import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
 import type { Checkpoint, LogRecord } from '../../wire/index.js';
 import type { BackupSummary } from '../backup/backup.js';
@@ -73,11 +72,8 @@ export class StreamRestore {
     return this.inheritance.checkpoint;
   }
 
-  /**
-   * Yields the new stream's records in chunks sized for one write. `version` is the cluster version of the target. It
-   * can be called again to start over.
-   */
-  async *records(version: number = FEATURES.ancestry.version): AsyncGenerator<readonly LogRecord[], StreamOutcome> {
+  /** Yields the new stream's records in chunks sized for one write. It can be called again to start over. */
+  async *records(): AsyncGenerator<readonly LogRecord[], StreamOutcome> {
     const { reader, inheritance, checkpoint } = this;
     const { selection, progress } = this.run;
     const { summary: backup } = reader.log;
@@ -97,7 +93,7 @@ export class StreamRestore {
       warnIfRejected('onProgress', selection.onProgress?.(machine.lastCounter, { stream: backup.stream, ...progress }));
     }
     const { schedules = [] } = machine.recurring ?? {};
-    const closing = copy.closingRecords(census.tail, version, schedules);
+    const closing = copy.closingRecords(census.tail, schedules);
     if (closing.length > 0) yield closing;
     const contents = {
       backup,

@@ -121,8 +121,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (lock === undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
-    // Use the newest format, because an older release that backs up a newer node cannot determine which version the
-    // data requires.
+    // Use the newest format, because the data can come from a node of any cluster version.
     const folder = { path, identity: { ...newIdentity(actor), format: NEWEST_GUARD_FORMAT, clusterId }, disk };
     const written = await fill(folder, plan, options).finally(() => lock.release());
     const report = concludeRestore(plan, written);

@@ -2,7 +2,7 @@ import { withTimeout } from '../../async/index.js';
 import { type ActorId, type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { BackupChange } from '../../machine/cluster/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorizeCall, uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
@@ -65,8 +65,7 @@ export class BackupProgress {
     authorizeCall(caller, OPERATIONS.getBackupStatus);
     const view = this.view();
     const cluster = requireCluster(view);
-    const members = cluster.has(FEATURES.continuousBackup) ? view.members : [view.self];
-    const actors = members.map(({ actor }) => actor);
+    const actors = view.members.map(({ actor }) => actor);
     const surveys = await this.survey(uncounted(caller), actors, 'lags');
     const lags = new Map<string, number>();
     for (const { stream, lagMs } of surveys.flatMap((survey) => survey.lags))

@@ -1,11 +1,4 @@
-import {
-  type Caller,
-  FIRST_VERSION,
-  FlotillaError,
-  ignoreFailure,
-  invalidArgument,
-  messageOf,
-} from '../../base/index.js';
+import { type Caller, FlotillaError, ignoreFailure, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
@@ -96,10 +89,6 @@ export class RestoreUseCases {
   }
 
   private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
-    if (log.requiredVersion > FIRST_VERSION)
-      await this.options
-        .view()
-        .cluster?.requireFeature({ version: log.requiredVersion, name: 'restoring the data in this backup' });
     await log.finish();
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
   }

@@ -1,21 +1,6 @@
-import {
-  FIRST_VERSION,
-  FlotillaError,
-  invalidArgument,
-  LIMITS,
-  logIndex,
-  messageOf,
-  type NodeInstance,
-} from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import {
-  LEGACY_RULES_END,
-  LEGACY_RULES_START,
-  rulesAfter,
-  STREAM_KIND,
-  versionRequiredByRecord,
-  versionRequiredByState,
-} from '../../machine/stream/index.js';
+import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../machine/stream/index.js';
 import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
 import { asRestored } from '../../stream/index.js';
 import {
@@ -53,7 +38,6 @@ export class RestoredLog {
   private readonly options: RestoredLogOptions;
   private readonly pieces: Uint8Array[] = [];
   private pieceBytes = 0;
-  private version = FIRST_VERSION;
   private log: OpenLog | undefined;
 
   constructor(options: RestoredLogOptions) {
@@ -61,11 +45,6 @@ export class RestoredLog {
     if (checkpointBytes < 1 || checkpointBytes > LIMITS.snapshotBytes)
       throw invalidArgument(`start.checkpoint_bytes: ${checkpointBytes} is not from 1 to ${LIMITS.snapshotBytes}`);
     this.options = options;
-  }
-
-  /** The lowest cluster version that can hold the data received so far. */
-  get requiredVersion(): number {
-    return this.version;
   }
 
   async addCheckpoint(piece: Uint8Array): Promise<void> {
@@ -107,7 +86,6 @@ export class RestoredLog {
     const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
     const isWhole = before.index === 0;
     const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
-    this.version = versionRequiredByState(machine);
     const membership: Membership = {
       voters: [self.actor],
       outgoing: [],
@@ -129,8 +107,6 @@ export class RestoredLog {
       throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
     const record = sealedBehind(log, copied);
     ofCopy(`record ${record.index}`, () => log.machine.apply(record, sha256Hex));
-    const version = ofCopy(`record ${record.index}`, () => versionRequiredByRecord(record));
-    this.version = Math.max(this.version, version);
     log.copied = tailAfter(copied);
     log.tail = tailAfter(record);
     return record;

@@ -213,7 +213,6 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
     if (request.commit?.expected === checkpoint) await commit(context, found, request.commit, isDeferrable);
     if (isTracking(view) && request.failure !== undefined) await reportFailure(stream, found, request.failure);
   }
-  await stream.checkpoints.record(find(), release);
   if (release)
     await stream.projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
   return await statusFor(context, find(), instance);

@@ -21,8 +21,6 @@ interface Commits {
   answeredMs: number;
   /** The number of callers that wait for the checkpoint. While there are any, nothing is deferred. */
   waiters: number;
-  /** Since when the checkpoint is missing from the `projection` records. */
-  unrecordedMs: number | undefined;
 }
 
 /**
@@ -103,18 +101,6 @@ export class CheckpointCommitter {
     });
   }
 
-  /** Repeats a shared checkpoint in a `projection` record from time to time, and at once if it `isFinal`. */
-  async record(projection: Projection, isFinal: boolean): Promise<void> {
-    const { name, epoch, recorded: expected, checkpoint } = projection;
-    const commits = this.commitsOf(projection);
-    const nowMs = this.options.clock.nowMs();
-    const sinceMs = commits.unrecordedMs ?? nowMs;
-    commits.unrecordedMs = undefined;
-    if (expected === undefined) return;
-    if (!isFinal && nowMs - sinceMs < LIMITS.checkpointRecordMs) commits.unrecordedMs = sinceMs;
-    else await this.options.projections.change({ action: 'commit', name, epoch, expected, checkpoint, isRepeat: true });
-  }
-
   private async share(projection: Projection, checkpoint: string): Promise<void> {
     const { group, projections, append } = this.options;
     const { name, epoch, checkpoint: expected } = projection;
@@ -167,7 +153,7 @@ export class CheckpointCommitter {
     if (known !== undefined) return known;
     for (const each of this.commits.keys())
       if (this.options.projections.get(each)?.name !== each) this.commits.delete(each);
-    const commits = { held: undefined, answeredMs: Number.NEGATIVE_INFINITY, waiters: 0, unrecordedMs: undefined };
+    const commits = { held: undefined, answeredMs: Number.NEGATIVE_INFINITY, waiters: 0 };
     this.commits.set(name, commits);
     return commits;
   }

@@ -11,11 +11,6 @@ import {
   term,
   uint32At,
   uint64At,
-  VERSION_4,
-  VERSION_5,
-  VERSION_6,
-  VERSION_7,
-  VERSION_8,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
@@ -349,36 +344,16 @@ export interface Checkpoint extends LogOrigin {
 }
 
 /**
- * All formats have the same keys. Release 0.1.0a reads only `legacy`, and 0.1.0b only `plain`. In a restore, the
- * checkpoint is sent before the records, so the later formats make a node without that cluster version reject the
- * records instead of misreading them.
+ * Formats 1 to 7 have the same keys, and all are read alike. A higher number only keeps the releases that do not know
+ * it from misreading the state, or the records that follow in a backup. Format 7 stands for cluster version 8, and must
+ * be written until a later version is active.
  */
-export const CHECKPOINT_FORMATS = {
-  plain: 1,
-  legacy: 2,
-  version4: 3,
-  version5: 4,
-  version6: 5,
-  version7: 6,
-  version8: 7,
-} as const;
+const CHECKPOINT_FORMAT = 7;
 const LINE_END = 0x0a;
 
-/** The format in which to send the checkpoint of a backup that requires a cluster version. */
-export function checkpointFormatOf(version: number): number {
-  if (version >= VERSION_8) return CHECKPOINT_FORMATS.version8;
-  if (version >= VERSION_7) return CHECKPOINT_FORMATS.version7;
-  if (version >= VERSION_6) return CHECKPOINT_FORMATS.version6;
-  if (version >= VERSION_5) return CHECKPOINT_FORMATS.version5;
-  return version >= VERSION_4 ? CHECKPOINT_FORMATS.version4 : CHECKPOINT_FORMATS.plain;
-}
-
 /** Encodes one line of JSON, then the state. The code that stores or sends the bytes adds a checksum. */
-export function encodeCheckpoint(
-  { state, incarnation, before, membership, membershipIndex }: Checkpoint,
-  format: number = CHECKPOINT_FORMATS.plain,
-): Buffer {
-  const line = JSON.stringify({ format, incarnation, before, membership, membershipIndex });
+export function encodeCheckpoint({ state, incarnation, before, membership, membershipIndex }: Checkpoint): Buffer {
+  const line = JSON.stringify({ format: CHECKPOINT_FORMAT, incarnation, before, membership, membershipIndex });
   return Buffer.concat([Buffer.from(`${line}\n`), state]);
 }
 
@@ -390,7 +365,7 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const lineEnd = bytes.indexOf(LINE_END);
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();
   const { format, fullState, ...origin } = JSON.parse(line) as LogOrigin & { format: unknown; fullState?: string };
-  if (Object.values<unknown>(CHECKPOINT_FORMATS).includes(format))
+  if (typeof format === 'number' && format >= 1 && format <= CHECKPOINT_FORMAT)
     return {
       ...origin,
       state: fullState === undefined ? bytes.subarray(lineEnd + 1) : Buffer.from(fullState, 'base64'),
@@ -398,6 +373,6 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   throw new FlotillaError(
     'FOREIGN_NODE',
     `a snapshot has format ${String(format)}; ` +
-      `this version reads formats 1 to ${CHECKPOINT_FORMATS.version7}: use a newer Flotilla`,
+      `this version reads formats 1 to ${CHECKPOINT_FORMAT}: use a newer Flotilla`,
   );
 }

@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, VERSION_6 } from '../../../src/base/index.js';
+import { counter } from '../../../src/base/index.js';
 import {
   Ancestry,
   countUnusedErasures,
   type Lineage,
   listedCounters,
   StreamMachine,
-  versionRequiredByRecord,
-  versionRequiredByState,
 } from '../../../src/machine/stream/index.js';
 import { ancestryRecord, counterAfterGap } from '../../../src/offline/ancestry-record.js';
 import { EMPTY_LOG_TAIL, follows, openRecord, sha256Hex } from '../../../src/wire/index.js';
@@ -53,7 +51,6 @@ test('an ancestry record skips counters, survives in a checkpoint and requires v
   assert.deepEqual(decoded.ancestry.ancestors, [
     { incarnation: 'a', lastCounter: 0, nextCounter: 2 ** 50, lastIndex: 0 },
   ]);
-  assert.deepEqual([versionRequiredByRecord(record), versionRequiredByState(decoded)], [VERSION_6, VERSION_6]);
 });
 
 test('a gap ends at the time of the restore, or is wide and random if the clock is wrong', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, logIndex, term, VERSION_5 } from '../../../src/base/index.js';
+import { actorId, counter, LIMITS, logIndex, term } from '../../../src/base/index.js';
 import { type HashedKey, KEY_HASH_BYTES, producerIdOf } from '../../../src/event/index.js';
 import {
   type AppendCommand,
@@ -10,8 +10,6 @@ import {
   STREAM_KIND,
   StreamAdmission,
   StreamMachine,
-  versionRequiredByRecord,
-  versionRequiredByState,
 } from '../../../src/machine/stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord, sha256Hex, tailAfter } from '../../../src/wire/index.js';
 
@@ -124,11 +122,4 @@ test('a retry is deduplicated whether it or the original was sent before version
   assert.deepEqual([leader.send(leader.keyed('old')), leader.send(asProducer('new'))], ['wait 1', 'wait 2']);
   leader.apply();
   assert.deepEqual([leader.send(leader.keyed('old')), leader.send(asProducer('new'))], ['duplicate 1', 'duplicate 2']);
-});
-
-test('records and states with keys require cluster version 5', () => {
-  const leader = new Leader();
-  assert.equal(versionRequiredByRecord(leader.append([leader.keyed('a')])), VERSION_5);
-  leader.apply();
-  assert.equal(versionRequiredByState(leader.machine), VERSION_5);
 });

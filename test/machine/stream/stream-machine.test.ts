@@ -34,8 +34,6 @@ import {
   STREAM_KIND,
   StreamMachine,
   settingsCommand,
-  versionRequiredByRecord,
-  versionRequiredByState,
   withImportStep,
 } from '../../../src/machine/stream/index.js';
 import { encodeLinks } from '../../../src/stream/event-index/links/links.js';
@@ -112,7 +110,6 @@ test('the first mark for erasing webhook errors survives in a checkpoint and req
   const mark: Step = { kind: 'group', eventCount: 0, payload: groupCommand(LEADER, ERROR_ERASURE_MARK).payload };
   const decoded = StreamMachine.decode(machineAfter(events(1), mark, mark).encode());
   assert.equal(decoded.erasesErrorsFrom, 2);
-  assert.deepEqual([versionRequiredByRecord(mark), versionRequiredByState(decoded)], [7, 7]);
 });
 
 test('applying a record out of order throws', () => {

@@ -158,7 +158,7 @@ test('a new epoch ends a deferred commit, which has no effect', async () => {
   assert.deepEqual(ended, ['']);
 });
 
-test('earlier releases find the last recorded checkpoint in the state, and it follows the shared one', async () => {
+test('the state keeps the last recorded checkpoint beside a shared one, until a record follows it', async () => {
   const group = await TestGroup.create();
   const current = await addProjection(group, 'p');
   await group.append(jobs(4));
@@ -173,16 +173,15 @@ test('earlier releases find the last recorded checkpoint in the state, and it fo
     return [JSON.parse(line).projections[0].checkpoint, current().checkpoint];
   };
   await share(1);
-  await group.run(stream.checkpoints.record(current(), false));
   assert.deepEqual(views(), ['', idOf(1)]);
-  await cluster.advance(LIMITS.checkpointRecordMs);
-  await group.run(stream.checkpoints.record(current(), false));
-  assert.deepEqual(views(), [idOf(1), idOf(1)]);
   await share(2);
+  assert.deepEqual(views(), ['', idOf(2)]);
   await group.run(stream.checkpoints.commit(current(), idOf(3)));
   assert.deepEqual(views(), [idOf(3), idOf(3)]);
   await share(4);
-  await group.run(stream.checkpoints.record(current(), true));
+  // Logs of 0.7.0 repeat shared checkpoints like this.
+  const repeat = { name: 'p', epoch: current().epoch, expected: idOf(3), checkpoint: idOf(4), isRepeat: true } as const;
+  await group.run(stream.projections.change({ action: 'commit', ...repeat }));
   assert.deepEqual(views(), [idOf(4), idOf(4)]);
 });
 

@@ -24,12 +24,6 @@ export function rulesAfter(record: Pick<CommittedRecord, 'kind' | 'payload'>): '
   return payload[0] === LEGACY_RULES_START[0] ? 'legacy' : 'current';
 }
 
-/** Whether a record shows that its log has a range with legacy rules. */
-export function marksLegacyRange(record: Pick<CommittedRecord, 'kind' | 'payload'>): boolean {
-  const rules = rulesAfter(record);
-  return record.kind === 'no-op' ? rules !== undefined : rules === 'legacy';
-}
-
 /** Whether an encoded stream state lies inside the range of legacy rules. Only such states contain no newline. */
 export function isLegacyState(state: Uint8Array): boolean {
   return !state.includes(0x0a);

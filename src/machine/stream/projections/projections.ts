@@ -110,7 +110,7 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> & {
         readonly expected: string;
         /** The expected checkpoint, if it is a shared one. `expected` then refers to `recorded`. */
         readonly shared?: string;
-        /** Set if the change only updates `recorded`. */
+        /** Set if the change only updates `recorded`. Only releases up to 0.7.0 write such changes. */
         readonly isRepeat?: true;
       } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }
@@ -140,23 +140,6 @@ const ACTIONS: readonly ProjectionChange['action'][] = [
   'note',
   'select',
 ];
-
-const TRACKING: readonly (keyof Tracking)[] = [
-  'created',
-  'base',
-  'build',
-  'idle',
-  'skipped',
-  'missed',
-  'growth',
-  'failure',
-  'host',
-];
-
-/** Whether a projection or a change has content that release 0.2.0 would reject or drop. */
-export function isTracked(content: Projection | ProjectionChange): boolean {
-  return ('action' in content && content.action === 'select') || TRACKING.some((field) => field in content);
-}
 
 export function checkpointCounter(checkpoint: string): number {
   return checkpoint === '' ? 0 : parseEventId(checkpoint, 'checkpoint').counter;

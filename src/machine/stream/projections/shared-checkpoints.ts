@@ -1,7 +1,7 @@
 /*
- * From cluster version 6, a projection's checkpoint can share an `events` record. It is stored as the progress of a
- * consumer group without a name, which earlier releases skip. They can therefore still back up and restore the log,
- * and see the checkpoints of its `projection` records. See `Projection.recorded`.
+ * A projection's checkpoint can share an `events` record, as the progress of a consumer group without a name. In the
+ * stored format, `projection` records and the encoded state refer to the checkpoint without these. See
+ * `Projection.recorded`.
  */
 import type { Term } from '../../../base/index.js';
 import { encodeContent } from '../../content.js';

@@ -4,9 +4,6 @@ import { BackupFolder, BackupWriter, lockBackupFolder } from '../../../backup/di
 import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../../base/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
 import { type CatalogueEntry, streamNamed, streamOf } from '../../../machine/cluster/index.js';
-import { FEATURES, versionHas } from '../../../operations/index.js';
-import { readIdentity } from '../../../storage/directory/index.js';
-import { guardedVersionOf, unlessDataLoss } from '../../../storage/disk/index.js';
 import { LinkCollection } from '../../../stream/index.js';
 import { batchesOf, type EventJson, encodeCheckpoint, eventsOf, eventToJson, tailAfter } from '../../../wire/index.js';
 import { ancestryRecord } from '../../ancestry-record.js';
@@ -58,7 +55,7 @@ export function salvageStream(options: SalvageOptions): Promise<SalvagedStream> 
       const { firstCounter, lastCounter, ancestry, hasLinks, loss } = await assess(log);
       if (backupDirectory !== undefined) {
         const known = incarnationIn(log.best.view) ?? incarnation;
-        const ancestor = known !== '' && (await mayRecordAncestry(path)) ? known : undefined;
+        const ancestor = known === '' ? undefined : known;
         await writeBackup(resolve(backupDirectory), log, { stream, clusterId: sources.clusterId ?? '', ancestor });
       }
       if (onEvents !== undefined) await sendEvents(log, { firstCounter, hasLinks }, onEvents);
@@ -103,11 +100,6 @@ async function sendEvents(
     links.applyTo(events);
     if (events.length > 0 && !(await onEvents(events.map(eventToJson)))) return;
   }
-}
-
-/** The backup must stay restorable into the cluster that the node belongs to. */
-async function mayRecordAncestry(nodePath: string): Promise<boolean> {
-  return versionHas(guardedVersionOf((await unlessDataLoss(readIdentity(nodePath))) ?? {}), FEATURES.ancestry);
 }
 
 interface BackupSubject {
